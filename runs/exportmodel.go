@@ -43,12 +43,17 @@ func ExportStateDict(ctx context.Context, opener backends.Opener, c *backends.Ch
 // job. The directory appears when export has returned.
 func ExportDirectory(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, dir string) error {
 	if !c.Job.What.HasProgram() {
-		return exitcode.With(exitcode.Usage, errors.New("--dir: the job has no program; want --out"))
+		return exitcode.With(exitcode.Usage, errors.New("--dir: the job has no program; want --out, or --data for PinnerFormer"))
 	}
 	if !opener.Programs {
 		return exitcode.With(exitcode.Usage,
 			errors.New("--dir runs the job's program, which is code of those who trained it; allow that with --allow-programs"))
 	}
+	return fillDirectory(dir, func(filled string) error { return opener.ExportProgram(ctx, c, filled) })
+}
+
+// fillDirectory creates the directory of --dir, which appears when fill has succeeded.
+func fillDirectory(dir string, fill func(string) error) error {
 	dir, err := filepath.Abs(dir)
 	if _, found := os.Lstat(dir); err == nil && !errors.Is(found, fs.ErrNotExist) {
 		err = fmt.Errorf("%s exists; want a new directory", dir)
@@ -65,7 +70,7 @@ func ExportDirectory(ctx context.Context, opener backends.Opener, c *backends.Ch
 	if err := os.Mkdir(filled, 0o777); err != nil {
 		return err
 	}
-	if err := opener.ExportProgram(ctx, c, filled); err != nil {
+	if err := fill(filled); err != nil {
 		return err
 	}
 	return os.Rename(filled, dir)

@@ -192,21 +192,28 @@ func checkpointDigest() *cobra.Command {
 
 func checkpointExport() *cobra.Command {
 	var asJSON bool
-	var out, dir string
+	var out, dir, data, asOf string
 	cmd := &cobra.Command{
 		Use: "export RUN", Short: "Write the model of a checkpoint to a safetensors file or a directory",
 		Long: `
 The file has all tensors of the model under their names, the frozen ones too.
 
 With --dir, the function export(model, directory) of the job's program writes
-the model in its own way, for example as an adapter of LoRA.`,
+the model in its own way, for example as an adapter of LoRA.
+
+With --dir and --data, the directory gets a PinnerFormer, the item vectors and
+the users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 		Example: "  ringleader checkpoint export demo-run/faulted --out model.safetensors\n" +
 			"  ringleader checkpoint export job-abcdefghij --out model.safetensors\n" +
+			"  ringleader checkpoint export run --dir exported --data shop\n" +
 			"  ringleader checkpoint export lora-run --dir adapter --allow-programs",
 	}
 	addRunE(cmd, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		if (out == "") == (dir == "") {
 			return exitcode.With(exitcode.Usage, errors.New("want either --out FILE or --dir DIR"))
+		}
+		if data != "" && dir == "" || data == "" && cmd.Flags().Changed("as-of") {
+			return exitcode.With(exitcode.Usage, errors.New("--data and --as-of: want both --dir DIR and --data URL"))
 		}
 		opener := run.opener
 		load, written := opener.LoadCheckpoint, dir+": the model"
@@ -214,7 +221,9 @@ the model in its own way, for example as an adapter of LoRA.`,
 			load = opener.LoadCheckpointWithJob
 		}
 		c, err := load(cmd.Context(), run.url, cmd.ErrOrStderr())
-		if err == nil && dir != "" {
+		if err == nil && data != "" {
+			err = runs.ExportPinnerFormer(cmd.Context(), opener, c, data, asOf, dir, cmd.ErrOrStderr())
+		} else if err == nil && dir != "" {
 			err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
 		} else if err == nil {
 			var n int
@@ -228,7 +237,9 @@ the model in its own way, for example as an adapter of LoRA.`,
 	}))
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "", "FILE: new file to write")
-	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export")
+	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export, or for --data")
+	f.StringVar(&data, "data", "", "URL: data set whose items and users are exported with a PinnerFormer")
+	f.StringVar(&asOf, "as-of", "end", "TIME: export the actions of --data up to this time, as for embed")
 	addProgramsFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)
 }

@@ -99,6 +99,15 @@ class Run:
 
         return self._load_model(load_file)
 
+    def export_pinnerformer(self, dir: StrPath, data: StrPath, *, as_of: str = "end") -> None:
+        """Writes the model and its inputs to a new directory, for `ringleader.pinnerformer`.
+
+        Args:
+            data: the data set whose items and users the model will embed.
+            as_of: the time of the last exported action: "end", "cut", a date or a time.
+        """
+        self._ask("checkpoint export", dir=dir, data=data, as_of=as_of)
+
     def _load_model(self, load: Callable[[Path], T]) -> T:
         with tempfile.TemporaryDirectory(prefix="ringleader-") as folder:
             file = Path(folder, "model.safetensors")
