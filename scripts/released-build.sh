@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-cabb23f58aa9162e9313e7245b83dea7841251a9}
+commit=${1:-393ee1927a255e01955be5b58d2962dd24e694b0}
 name=${commit:0:8}
 binary=$(realpath -m .cache)/ringleader-$name
 

@@ -21,19 +21,6 @@ import (
 
 var selectedJobs = flag.String("jobs", "", "the jobs of TestReleasedBits, with blanks between them (default: all)")
 
-var brief = flag.Bool("brief", false, "resume each job of PyTorch or JAX only from its oldest archive, and give only briefGangs a gang")
-
-// briefGangs send the most kinds of values between workers: rows and encodings, a stream's places,
-// and the reports of hooks.
-var briefGangs = []string{"joint", "columns", "lightning_script"}
-
-// needsGang tells whether the last release and today's code train one of comparedJobs together.
-func needsGang(name string) bool {
-	_, hasTorch := torchJobs[name]
-	isSlow := hasTorch || name == "jax" || slices.Contains(scripts, name)
-	return !*brief || !isSlow || slices.Contains(briefGangs, name)
-}
-
 var comparedJobs = map[string]struct {
 	job    string // empty for one of scripts
 	python func(*testing.T) string
@@ -51,6 +38,7 @@ var comparedJobs = map[string]struct {
 	"numpy":        {describePlaneJob("sgd"), pythontest.NumPy},
 	"pinnerformer": {shopJob, pythontest.NumPy},
 
+	"installed_script":    {"", pythontest.Torch},
 	"lightning_script":    {"", pythontest.Torch},
 	"transformers_script": {"", pythontest.Torch},
 }
@@ -92,9 +80,7 @@ func TestReleasedBits(t *testing.T) {
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
-			if needsGang(name) {
-				today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
-			}
+			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
 		})
 	}
 }

@@ -6,7 +6,9 @@
 // tables, a joint loss, a stream, learned item vectors, a secret, outputs and a deleted job.
 // Since ba8c9354, it also has validations with an early stop, both trainers, a stream of columns,
 // and a kept job. Since cabb23f5, it also has scripts whose hooks keep state, and a data set with
-// item vectors and its embeddings. A second archive has a cluster with an emulated GPU.
+// item vectors and its embeddings. Since 393ee192, it also has a script with an installed callback,
+// a short trend, one of two parts of embeddings, and checkpoints that wait for their evaluation.
+// A second archive of cabb23f5 has a cluster with an emulated GPU.
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //
@@ -14,7 +16,7 @@
 // compares those of today.
 //
 // At a release, run these commands on its commit, add the version to the list `recorded`, and put
-// the commit into scripts/released-build.sh:
+// the commit into scripts/released-build.sh and .ci/promises:
 //
 //	make build tools
 //	TOOLS=.cache/tools scripts/release-files.sh

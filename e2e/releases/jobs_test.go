@@ -60,6 +60,7 @@ how: {deadlines: {hang: 1m, assemble: 2m}}
 // copyPrograms copies the programs of testdata to the site.
 func (s *site) copyPrograms() {
 	s.Helper()
+	noError(s.T, os.CopyFS(filepath.Join(s.dir, "site-packages"), os.DirFS("testdata/site-packages")))
 	files, err := filepath.Glob("testdata/*.py")
 	noError(s.T, err)
 	for _, file := range files {

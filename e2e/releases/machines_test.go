@@ -116,7 +116,7 @@ func TestGangOnMachines(t *testing.T) {
 	t.Parallel()
 	old, today := shareFolder(t)
 	machines := addMachines(t)
-	old.binary = buildVersion06(t)
+	old.binary = buildRelease(t, version06)
 	old.writeFile("noise.py", noise)
 	old.writeFile("job.yaml", noiseJob)
 	old.writeFile("token", old.runCommand("token new"))

@@ -73,6 +73,8 @@ func TestRecord(t *testing.T) {
 	s.recordDailyLoop(&r)
 	s.recordItemIDs(&r)
 	s.recordItemVectors(&r)
+	s.recordNews(&r)
+	s.recordPendingEvaluations(&r)
 	s.recordCluster(&r)
 	r.TorchClass = s.describeTorchClass(pythontest.Torch(t))
 	if !t.Run("PyTorch", func(t *testing.T) { recordTorchJobs(t, dir, &r) }) {

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"io"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,16 +15,14 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
 func TestRecordedVersions(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	oldest := findOldestArchives(t)
 	for _, version := range recorded {
-		isResumed := func(name string) bool { return !*brief || oldest[name] == version }
 		run := func(name string, python func(*testing.T) string, test func(s *site, r *record, python string)) {
 			t.Run(version+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -46,20 +42,21 @@ func TestRecordedVersions(t *testing.T) {
 			if r.Digests["validated"] != "" {
 				s.checkValidated(r)
 			}
+			if r.Digests["pending"] != "" {
+				s.finishEvaluations(r)
+			}
 		})
 		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
 			sameClass := r.TorchClass == s.describeTorchClass(python)
 			for name := range torchJobs {
-				if r.Digests[name] != "" && isResumed(name) {
+				if r.Digests[name] != "" {
 					s.checkResumed(r, name, sameClass)
 				}
 			}
 		})
 		run("scripts", pythontest.Torch, func(s *site, r *record, python string) {
 			for name := range r.Printed {
-				if isResumed(name) {
-					s.resumeScript(r, name, r.TorchClass == s.describeTorchClass(python))
-				}
+				s.resumeScript(r, name, r.TorchClass == s.describeTorchClass(python))
 			}
 		})
 		run("recommender", pythontest.NumPy, func(s *site, r *record, python string) {
@@ -74,6 +71,9 @@ func TestRecordedVersions(t *testing.T) {
 			if r.Digests["given"] != "" {
 				s.useItemVectors(r, sameClass)
 			}
+			if r.Digests["news"] != "" {
+				s.useNews(r, sameClass)
+			}
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
 			s.runCommand("coordinator restore backup --data-dir restored")
@@ -82,21 +82,6 @@ func TestRecordedVersions(t *testing.T) {
 			s.finishJobs(r, s.describeClass(python) == r.Class)
 		})
 	}
-}
-
-// findOldestArchives returns the first version that has recorded each run.
-func findOldestArchives(t *testing.T) map[string]string {
-	oldest := map[string]string{}
-	for _, version := range slices.Backward(recorded) {
-		text, err := os.ReadFile(filepath.Join(unpack(t, version), "record.json"))
-		noError(t, err)
-		var r record
-		noError(t, json.Unmarshal(text, &r))
-		for name := range r.Digests {
-			oldest[name] = version
-		}
-	}
-	return oldest
 }
 
 // checkResumed finishes the run that the release has left halfway, and compares it with the

@@ -9,7 +9,7 @@ import (
 )
 
 // scripts are in testdata. Their hooks keep state, on which the weights depend.
-var scripts = []string{"lightning_script", "transformers_script"}
+var scripts = []string{"lightning_script", "transformers_script", "installed_script"}
 
 const runLine = "run --nproc 2 --workers 1 --lanes 1 --set how.deadlines.hang=1m --set how.deadlines.assemble=3m"
 
@@ -33,9 +33,7 @@ func compareScript(old, today *site, name, python string) {
 	if got := train(today, "today"); got != want {
 		today.Fatalf("%swas %s", got, want)
 	}
-	if needsGang(name) {
-		today.checkDigest(trainTogether(old, today, "today/job.yaml"), today.runCommand("checkpoint digest today"))
-	}
+	today.checkDigest(trainTogether(old, today, "today/job.yaml"), today.runCommand("checkpoint digest today"))
 }
 
 // recordScript runs a script to its end in the folder NAME, and halfway in NAME-half.

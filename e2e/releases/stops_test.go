@@ -40,7 +40,7 @@ func TestSignalInAMixedValidation(t *testing.T) {
 	if os.Getenv("RINGLEADER_RELEASED") == "" {
 		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-releases sets it")
 	}
-	release := buildVersion06(t)
+	release := buildRelease(t, version06)
 	for _, leads := range []string{"today", "old"} {
 		t.Run(leads+" leads", func(t *testing.T) {
 			old := newSite(t, release, t.TempDir(), pythontest.NumPy(t))

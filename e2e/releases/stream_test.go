@@ -75,7 +75,7 @@ func TestReleasedStreamWithALogin(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	old, today := shareFolder(t)
-	old.binary = buildVersion06(t)
+	old.binary = buildRelease(t, version06)
 	old.environment = append(old.environment, `LOGIN={"user": "reader", "password": "made-up-first"}`)
 	today.environment = append(today.environment, `LOGIN={"user": "reader", "password": "made-up-second"}`)
 	old.writeFile("tally.py", tally+`
@@ -117,9 +117,14 @@ func shareFolder(t *testing.T) (old, today *site) {
 	return old, newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
 }
 
-// buildVersion06 returns a build of version 0.6, for tests of what only that version does.
-func buildVersion06(t *testing.T) string {
-	cmd := exec.CommandContext(t.Context(), "../../scripts/released-build.sh", "ba8c9354c7bde7ae2a21d695b5038c7134f7364c")
+const (
+	version06 = "ba8c9354c7bde7ae2a21d695b5038c7134f7364c"
+	version07 = "cabb23f58aa9162e9313e7245b83dea7841251a9"
+)
+
+// buildRelease returns a build of an older release, for tests of what only that version does.
+func buildRelease(t *testing.T, commit string) string {
+	cmd := exec.CommandContext(t.Context(), "../../scripts/released-build.sh", commit)
 	cmd.Stderr = t.Output()
 	binary, err := cmd.Output()
 	noError(t, err)

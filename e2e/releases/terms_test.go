@@ -1,27 +1,20 @@
 package releases
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// On news, terms that the release has stored keep their recall until they are chosen again.
+// On news, terms that version 0.7 has stored keep their recall until they are chosen again.
 func TestReleasedTermsOnNews(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	old, today := shareFolder(t)
-	random, rows := rand.New(rand.NewPCG(1, 2)), []string{"user,time,item"}
-	for i := range 6000 { // ten new items each day
-		second := random.IntN(5 * 86400)
-		rows = append(rows, fmt.Sprintf("u%d,%d,i%d", i%400, 1704067200+second, second/86400*10+random.IntN(10)))
-	}
-	old.writeFile("log.csv", strings.Join(rows, "\n"))
+	old.binary = buildRelease(t, version07)
+	old.importNews("data")
 	old.writeFile("job.yaml", "what: {data: data, steps: 1, shards: 1, model: {preset: tiny}}\nhow: {deadlines: {hang: 1m}}")
-	old.runCommand("data import log.csv --out data --holdout 0.4 --cut 2024-01-05T12:00:00Z --eval-days 0.5")
 	old.runCommand("local job.yaml --dir run")
 	const choose = "checkpoint choose-terms run --data data"
 	warnsOfLeak := func() bool {

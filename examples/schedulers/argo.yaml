@@ -35,7 +35,7 @@ spec:
       - name: add
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.8.0
+          image: ringleader:0.9.0
           command: [ringleader]
           args:
             - data
@@ -49,7 +49,7 @@ spec:
       - name: train
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.8.0 # the image of the chart
+          image: ringleader:0.9.0 # the image of the chart
           command: [ringleader]
           args:
             - job
@@ -74,7 +74,7 @@ spec:
       - name: terms
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.8.0
+          image: ringleader:0.9.0
           command: [ringleader]
           args:
             - checkpoint
@@ -86,7 +86,7 @@ spec:
       - name: embed
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.8.0
+          image: ringleader:0.9.0
           command: [ringleader]
           args:
             - embed
