@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -146,8 +147,10 @@ func (c *storesCluster) hasJob(id string) bool {
 	return status.Code(err) != codes.NotFound
 }
 
-// listFiles returns the files below a folder, which may be missing.
+// listFiles returns the files below a folder, which may be missing. It first lets the leader's
+// chores come to rest, since they write and remove files too.
 func listFiles(folder string) (names []string) {
+	synctest.Wait()
 	_ = fs.WalkDir(os.DirFS(folder), ".", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			names = append(names, name)
