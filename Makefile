@@ -1,5 +1,5 @@
-# The commands for developers. `make help` lists the targets. Continuous integration (.ci/run) runs
-# `make test`, the other parts of `make test-all`, and `make demo lint docs`.
+# The commands for developers. `make help` lists the targets, and docs/internals/testing.md says which
+# tests run when.
 
 # Results must not depend on the machine that compiled the program, so all amd64 builds use the same
 # instruction set.
@@ -12,11 +12,8 @@ export GOFLAGS := -buildvcs=false -trimpath -buildmode=pie
 # make lint runs go vet. go test would analyze all dependencies again, for each mode.
 RACE := -race -buildmode=default -vet=off
 
-# .ci/run sets GOTEST to a command that keeps the results, and sets REUSE, which leaves out tests that
-# have passed with the same inputs, and shortens test-race and test-releases.
-# $(call unless-passed,INPUTS) precedes the command of a suite.
+# .ci/run sets GOTEST to a command that keeps the results.
 GOTEST ?= go test
-unless-passed = $(if $(REUSE),scripts/unless-passed.sh '$(1)')
 
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 CACHE   := $(shell realpath -m .cache)
@@ -45,7 +42,7 @@ deps: ## install missing C libraries (oneDNN, the C++ runtime), and compile the 
 
 .PHONY: demo
 demo: build ## train a small job while workers are killed, and compare the bits
-	$(call unless-passed,lab cmd/ringleader/demo.go) $(BIN) demo
+	$(BIN) demo
 
 # FAULTS is the number of faults, SEED selects them.
 FAULTS ?= 20
@@ -68,17 +65,12 @@ test-breaks: deps ## break the strict device at each wait of two steps, an evalu
 CLUSTERS ?= 500
 .PHONY: test-scheduler
 test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each rule (CLUSTERS=10000)
-	$(call unless-passed,./coordinator/schedule) \
-		go test ./coordinator/schedule -vet=off -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
+	go test ./coordinator/schedule -vet=off -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
 
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
 .PHONY: chaos-planted
 chaos-planted: deps ## check that chaos finds a planted bug
-	$(call unless-passed,lab/chaos lab/inject worker/engine/*fenced.go worker/comparison.go) $(MAKE) chaos-planted-round
-
-.PHONY: chaos-planted-round
-chaos-planted-round:
 	go build -tags unfenced -ldflags -w -o $(CACHE)/ringleader-unfenced ./cmd/ringleader
 	rm -rf $(PLANTED)
 	! $(CACHE)/ringleader-unfenced chaos --seed 174 --round 1 --store directory --dir $(PLANTED) --json $(PLANTED).json
@@ -101,10 +93,13 @@ test: build test-numpy ## run the quick tests, with whole clusters and kills; th
 test-numpy: deps ## the part of test that tests the Python code without PyTorch and JAX
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q
 
-# .ci/suites lists these targets too.
+# .ci/suites lists the parts, and the nightly workflow also has the others.
+OTHER_SUITES := test-versions test-libraries test-examples test-spark test-airflow test-cublaslt test-deploy test-kubernetes
+
 .PHONY: test-all
-test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted ## run all tests; installs PyTorch, MinIO, Chromium and nvcc
-	@echo "Passed. These have their own targets (make help): the examples at full length, deploy/, Kubernetes, Spark, Airflow, cuBLASLt."
+test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
+test-all: test-trainers test-arguments test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
+	@echo "Passed. These suites need root or a large download, and have not run: $(OTHER_SUITES)."
 
 pythons   = $(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh)
 all-tools = $(pythons) && $(call provide,RINGLEADER_MINIO,minio.sh) && $(call provide,RINGLEADER_BROWSER,browser.sh)
@@ -151,33 +146,30 @@ test-libraries: build ## the same for sentence-transformers, RecTools, TRL and P
 	@python=$$(scripts/trainer-python.sh libraries) && HF_HOME=$(CACHE)/models $(binary) $$python -m pytest -qs program/python/judged/test_libraries.py
 
 .PHONY: test-client
-test-client: build ## the part of test-all that tests the Python API on a cluster, and runs the example notebook
+test-client: build ## the part of test-all that tests the Python API on a cluster, the example notebook and the PyTorch module
 	@$(call provide,RINGLEADER_TORCH,program-python.sh) && python=$$(scripts/python-venv.sh python/tests/requirements.txt) && \
-		PYTHONPATH=$(CURDIR)/python $$python -m pytest -q python/tests $(if $(RESULTS),--junitxml $(RESULTS)/client.xml)
+		export PYTHONPATH=$(CURDIR)/python && module=python/tests/test_pinnerformer.py && \
+		$$python -m pytest -q python/tests --ignore $$module $(if $(RESULTS),--junitxml $(RESULTS)/client.xml) && \
+		"$$RINGLEADER_TORCH" -m pytest -q $$module $(if $(RESULTS),--junitxml $(RESULTS)/module.xml)
 
-# Other processes read the inputs of these packages' tests, so the cache of go test misses changes.
+# These packages have suites of their own.
 PROGRAMS := ./program/... ./internal/testkit/strictdevice
 BINARIES := ./e2e ./e2e/releases
 
-# With REUSE, these run without the race detector: packages that have no goroutine and no lock, the
-# importer's slow tests, and three searches through clusters whose code other tests have too.
-is-concurrent = $(shell grep -lE '["/]sync["/]|^\s*go ' --exclude='*_test.go' $(1)/*.go)
-SEQUENTIAL    = $(foreach p,model exact job scoring coordinator/state coordinator/schedule,$(if $(call is-concurrent,$(p)),,./$(p)))
-UNRACED       = $(SEQUENTIAL) ./dataset/importer
-SEARCHES     := ^Test(Cuts|Reductions|EveryStoreOperation)$$
-all-but       = $$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES) $(1))")
-
 .PHONY: test-race
 test-race: deps ## the part of test-all that has all other packages, with the race detector
-ifeq ($(REUSE),)
-	@$(all-tools) && $(GOTEST) $(RACE) -count=1 -timeout 40m $(call all-but)
-else
-	@$(all-tools) && $(GOTEST) $(RACE) -timeout 40m $(call all-but,$(UNRACED) ./e2e/fates) && \
-		$(GOTEST) $(RACE) -timeout 40m -skip='$(SEARCHES)' ./e2e/fates && \
-		$(GOTEST) -vet=off -timeout 40m -run='$(SEARCHES)' ./e2e/fates && \
-		$(GOTEST) $(RACE) -short ./dataset/importer && \
-		for package in $(UNRACED); do $(GOTEST) -vet=off -timeout 40m $$package || exit 1; done
-endif
+	@$(all-tools) && $(GOTEST) $(RACE) -count=1 -timeout 40m $$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES))")
+
+.PHONY: test-race-core
+test-race-core: deps ## run the quick tests of the coordinator, the worker and the ring with the race detector
+	$(GOTEST) $(RACE) -short -count=1 -timeout 30m ./coordinator ./coordinator/client ./worker/... ./allreduce/... ./e2e/fates
+
+.PHONY: test-promises
+test-promises: build ## run the slow tests that .ci/promises lists: one or more for each promise of the project
+	@$(all-tools) && $(call provide,RINGLEADER_RELEASED,released-build.sh) && status=0 && \
+		export $(binary) && \
+		for package in $$(awk '/^[a-z]/ && !seen[$$1]++ { print $$1 }' .ci/promises); do \
+			$(test-e2e) -run="$$(python3 .ci/report.py promised $$package)" ./$$package || status=1; done && exit $$status
 
 # The sanitizer wants aligned_alloc's size to be a multiple of its alignment, unlike C17 and glibc.
 .PHONY: test-asan
@@ -186,27 +178,24 @@ test-asan: deps ## test the CPU's kernels with AddressSanitizer
 
 .PHONY: test-programs
 test-programs: deps ## the part of test-all that tests program/ and the strict device, with the race detector
-	@$(pythons) && $(call unless-passed,$(PROGRAMS) scripts/words-library.sh) $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
+	@$(pythons) && $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
 
-test-e2e  = $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2
-EXAMPLES := ^Test(TorchPrograms|TowersOnGroceries|GPTExample|ClicksExample)$$
+test-e2e = $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2
 
 # The race detector would see only the tests here, and not the processes that they start.
 .PHONY: test-e2e
 test-e2e: build ## the part of test-all that tests the binary as users run it
-	@$(all-tools) && export $(binary) && $(test-e2e) -skip='$(EXAMPLES)|^TestChaos$$' ./e2e && \
-		$(call unless-passed,examples $(patsubst %,e2e/%_test.go,program towers recipe stream)) $(test-e2e) -run='$(EXAMPLES)' ./e2e && \
-		$(call unless-passed,lab e2e/chaos_test.go) $(test-e2e) -run='^TestChaos$$' ./e2e
+	@$(all-tools) && $(binary) $(test-e2e) ./e2e
 
 test-releases = $(pythons) && $(call provide,RINGLEADER_RELEASED,released-build.sh) && \
-	$(binary) $(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e/releases
+	$(binary) $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2 ./e2e/releases
 
 .PHONY: test-releases
 test-releases: build ## the part of test-all that opens the files of earlier versions, and has test-bits
-	@$(test-releases)$(if $(REUSE), -brief)
+	@$(test-releases)
 
 # JOBS selects some of: dense own sparse joint stream columns lightning transformers jax numpy validated
-# pinnerformer lightning_script transformers_script.
+# pinnerformer lightning_script transformers_script installed_script.
 .PHONY: test-bits
 test-bits: build ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
 	@$(test-releases) -v -run TestReleasedBits -jobs '$(JOBS)'
@@ -307,10 +296,10 @@ emulated  = $(cuda-env) LD_LIBRARY_PATH=$(CUDA)/emulation RINGLEADER_PLANTED=$(C
 
 .PHONY: test-cuda
 test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cuda/emulation)
-	$(call unless-passed,./device/... ./model ./worker/engine scripts/cuda-*) $(MAKE) test-cuda-kernels
-	$(call unless-passed,device model sources backends worker/engine e2e/cuda* e2e/placements* scripts/cuda-*) $(MAKE) test-cuda-clusters
-	$(call unless-passed,device/cuda scripts/cuda-* scripts/gpu-*) $(MAKE) test-gpu-check
-	$(call unless-passed,device/cpu dataset/importer) $(GOTEST) -tags lean -vet=off -timeout 30m ./device/cpu ./dataset/importer
+	$(MAKE) test-cuda-kernels
+	$(MAKE) test-cuda-clusters
+	$(MAKE) test-gpu-check
+	$(GOTEST) -tags lean -vet=off -timeout 30m ./device/cpu ./dataset/importer
 
 # The parts of test-cuda, after `make cuda emulation`.
 .PHONY: test-cuda-kernels test-cuda-clusters test-gpu-check

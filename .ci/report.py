@@ -2,8 +2,10 @@
 
     go test -json ... | report.py follow FOLDER    prints what go test prints, and keeps the results
     report.py sum FOLDER                           prints the slowest and the skipped tests
-    report.py times FOLDER                         prints each suite's CPU time and its budget
+    report.py times FOLDER                         prints each suite's time
     report.py passed FOLDER ./PACKAGE              prints a pattern for tests that have passed
+    report.py promised PACKAGE                     prints a pattern for its tests in the file promises
+    report.py promises FOLDER                      fails unless all tests of that file have passed
 
 sum also reads pytest's JUnit files in FOLDER. It fails if a test has failed, or was skipped without
 a line in the file expected-skips.
@@ -70,7 +72,7 @@ def read_junit(file: Path) -> Iterator[Result]:
 
 def sum_up(results: list[Result], expected: list[str]) -> bool:
     """Prints the summary, and tells whether all is well. expected has patterns of skips."""
-    print("The slowest tests, in seconds; cached ones have the time of their last run:")
+    print("The slowest tests, in seconds:")
     whole = [r for r in results if "/" not in r.name.partition(" ")[2]]
     for r in sorted(whole, key=lambda r: -r.seconds)[:SLOWEST]:
         print(f"{r.seconds:7.1f}  {r.name}")
@@ -116,20 +118,38 @@ def read_lines(name: str) -> list[str]:
 
 def print_times(folder: Path) -> bool:
     """Prints a row for each suite that has run, and tells whether all have passed."""
-    print(f"{'suite':16}{'seconds':>8}{'CPU':>8}{'budget':>8}")
-    used = allowed = failures = 0
-    for suite, budget, _ in map(str.split, read_lines("suites")):
+    print(f"{'suite':18}{'seconds':>8}{'CPU':>8}")
+    used, statuses = 0, []
+    for suite, *_ in map(str.split, read_lines("suites")):
         if (file := folder / f"{suite}.time").exists():
             # The shell may have reported a signal before these numbers.
             seconds, user, system, status = map(int, file.read_text().split()[-4:])
-            remark = "  FAILED" if status else "  over" * (user + system > int(budget))
-            print(f"{suite:16}{seconds:8}{user + system:8}{budget:>8}{remark}")
-            used, allowed, failures = used + user + system, allowed + int(budget), failures + status
-    print(f"{'all':24}{used:8}{allowed:8}")
-    return allowed > 0 and not failures
+            print(f"{suite:18}{seconds:8}{user + system:8}{'  FAILED' * status}")
+            used += user + system
+            statuses.append(status)
+    print(f"{'all':26}{used:8}")
+    return bool(statuses) and not any(statuses)
 
 
-def main(command: str, folder: Path, package: str = "") -> bool:
+def match_promised(package: str) -> str:
+    """Returns a pattern for go test -run, which splits it at | first and then at /."""
+    tests = [test for where, test in map(str.split, read_lines("promises")) if where == package]
+    return "|".join("/".join(f"^{part}$" for part in test.split("/")) for test in tests)
+
+
+def check_promises(results: list[Result]) -> bool:
+    passed = {r.name for r in results if r.outcome == "pass"}
+    missing = [name for name in read_lines("promises") if name not in passed]
+    for name in missing:
+        print(f"FAILED: .ci/promises lists {name}, which has not passed")
+    return not missing
+
+
+def main(command: str, place: str, package: str = "") -> bool:
+    if command == "promised":
+        print(match_promised(place))
+        return True
+    folder = Path(place)
     if command == "times":
         return print_times(folder)
     if command == "follow":
@@ -144,9 +164,11 @@ def main(command: str, folder: Path, package: str = "") -> bool:
         tests = find_passed(results, package.removeprefix("./"))
         print(f"^({'|'.join(tests)})$" if tests else "")
         return True
+    if command == "promises":
+        return check_promises(results)
     results += [result for file in folder.glob("*.xml") for result in read_junit(file)]
     return sum_up(results, read_lines("expected-skips"))
 
 
 if __name__ == "__main__":
-    sys.exit(0 if main(sys.argv[1], Path(sys.argv[2]), *sys.argv[3:]) else 1)
+    sys.exit(0 if main(*sys.argv[1:]) else 1)

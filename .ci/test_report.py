@@ -1,5 +1,6 @@
 """Tests report.py with the output of real runs of go test and pytest."""
 
+import json
 import re
 import subprocess
 import sys
@@ -9,7 +10,8 @@ import pytest
 
 HERE = Path(__file__).parent
 REPORT = [sys.executable, str(HERE / "report.py")]
-BUDGETS = dict(re.findall(r"(?m)^(\w\S*) +(\d+)", (HERE / "suites").read_text()))
+TIERS = dict(re.findall(r"(?m)^(\w\S*) +(\w+)", (HERE / "suites").read_text()))
+MAKEFILE = (HERE / "../Makefile").read_text()
 
 
 def follow_go(folder: Path, tests: str) -> str:
@@ -62,21 +64,33 @@ def test_finds_a_module_that_pytest_skips(tmp_path: Path) -> None:
     assert status == 1 and "NOT EXPECTED" in summary and "test_away" in summary
 
 
-@pytest.mark.parametrize(("status", "remark"), [(0, "over"), (1, "FAILED")])
-def test_a_failure_counts_and_a_budget_does_not(tmp_path: Path, status: int, remark: str) -> None:
+@pytest.mark.parametrize(("status", "remark"), [(0, []), (1, ["FAILED"])])
+def test_the_table_has_times_and_failures(tmp_path: Path, status: int, remark: list[str]) -> None:
     (tmp_path / "docs.time").write_text(f"7 9000 1\n{status}\n")
     done = subprocess.run([*REPORT, "times", tmp_path], capture_output=True, text=True, check=False)
     assert done.returncode == status
-    assert done.stdout.splitlines()[1].split() == ["docs", "7", "9001", BUDGETS["docs"], remark]
+    assert done.stdout.splitlines()[1].split() == ["docs", "7", "9001", *remark]
 
 
-def test_the_workflow_has_each_suite_once() -> None:
-    matrix = re.findall(
-        r"suites:\n((?: +- .*\n)+)", (HERE / "../.github/workflows/ci.yml").read_text()
-    )
-    assert sorted(re.findall(r"\w\S*", matrix[0])) == sorted(BUDGETS)
+@pytest.mark.parametrize(("outcome", "status"), [("pass", 0), ("skip", 1)])
+def test_each_promise_must_have_passed(tmp_path: Path, outcome: str, status: int) -> None:
+    first, *others = re.findall(r"(?m)^\w.*", (HERE / "promises").read_text())
+    results = [[first, outcome, 0, ""], *([name, "pass", 0, ""] for name in others)]
+    (tmp_path / "r.jsonl").write_text("\n".join(map(json.dumps, results)))
+    assert subprocess.call([*REPORT, "promises", tmp_path]) == status
 
 
-def test_each_part_of_test_all_is_a_suite() -> None:
-    parts = re.findall(r"(?m)^test-all:(.*)##", (HERE / "../Makefile").read_text())[0].split()
-    assert set(parts) - BUDGETS.keys() == {"test-numpy"}  # make test has it
+def list_parts() -> set[str]:
+    parts = " ".join(re.findall(r"(?m)^test-all:([^#\n]*)", MAKEFILE)).split()
+    return set(parts) - {"test-numpy"}  # make test has it
+
+
+def test_the_release_tier_has_the_parts_of_test_all() -> None:
+    tier = {suite for suite, name in TIERS.items() if name != "change"}
+    assert tier == list_parts() | {"test", "demo", "lint", "docs"}
+
+
+def test_the_nightly_workflow_has_the_other_suites() -> None:
+    workflow = (HERE / "../.github/workflows/nightly.yml").read_text()
+    others = re.findall(r"(?m)^OTHER_SUITES :=(.*)", MAKEFILE)[0].split()
+    assert re.findall(r"- make (\S+)", workflow) == others

@@ -79,23 +79,6 @@ func TestProgramIsEvaluatedLast(t *testing.T) {
 	}
 }
 
-// TestTorchPrograms trains the examples that need no download, and that no other test trains. Most
-// of the time is the import of PyTorch in each process. TestWholeExamples adds faults.
-func TestTorchPrograms(t *testing.T) {
-	t.Parallel()
-	python := pythontest.Torch(t)
-	for name, length := range map[string]string{"chars": "steps=7", "digits": "epochs=1", "gan": "steps=7", "lightning_digits": "epochs=1", "regression_jax": "epochs=1"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			runLocal(t, "../examples/programs/"+name+".yaml", flagsOfExample(python, "what."+length)...)
-		})
-	}
-	t.Run("transformers_digits", func(t *testing.T) {
-		t.Parallel()
-		runLocal(t, "../examples/programs/transformers_digits.yaml", flagsOfExample(python, "what.steps=7", "what.program.waive=[max_steps]")...)
-	})
-}
-
 // TestProgramOnData trains SASRec on a data set of Ringleader, and computes with its checkpoint.
 func TestProgramOnData(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,4 @@
-# All suites of .ci/run for each change, side by side. No host has run this workflow yet.
+# The suites for each change. No host has run this workflow yet.
 name: CI
 on:
   push:
@@ -12,45 +12,26 @@ concurrency:
 jobs:
   suites:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    strategy:
-      fail-fast: false
-      matrix:
-        suites:
-          - test lint
-          - test-race
-          - test-e2e
-          - test-programs test-python
-          - test-releases test-cuda
-          - chaos chaos-planted demo test-client test-scheduler docs
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --shm-size 2g
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
+        id: setup
+      - run: .ci/run
+      # Only this job writes the cache, so the downloads of the nightly suites stay out of it.
+      - uses: actions/cache/save@v4
+        if: ${{ github.ref == 'refs/heads/main' && steps.setup.outputs.cache-hit != 'true' }}
         with:
-          cache: ci-${{ strategy.job-index }}
-      - run: .github/as-root REUSE= .ci/run ${{ matrix.suites }}
+          path: /var/cache/ringleader-ci
+          key: ${{ steps.setup.outputs.cache-key }}
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
-          name: results-${{ strategy.job-index }}
+          name: results
           path: bin/ci
-
-  # One suite runs what another one skips, so only all results together tell what was left out.
-  summary:
-    needs: suites
-    if: ${{ !cancelled() }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
-        with:
-          pattern: results-*
-          merge-multiple: true
-          path: bin/ci
-      - run: python3 .ci/report.py times bin/ci
-      - run: python3 .ci/report.py sum bin/ci
-      - run: test ${{ needs.suites.result }} = success

@@ -9,17 +9,29 @@ permissions:
 jobs:
   target:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --shm-size 2g
+    timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, test-trainers, test-versions, test-draws, test-cuts, test-examples, test-deploy, test-asan]
+        command:
+          - .ci/run all
+          - make test-versions
+          - make test-libraries
+          - make test-examples
+          - make test-spark
+          - make test-airflow
+          - make test-cublaslt
+          - make test-deploy
+          - make test-kubernetes
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
-        with:
-          cache: ${{ matrix.target }}
-      - run: .github/as-root make ${{ matrix.target }}
+      - if: ${{ matrix.command == 'make test-spark' }}
+        run: apt-get install -y -q --no-install-recommends default-jre-headless
+      - run: ${{ matrix.command }}

@@ -8,16 +8,18 @@ permissions:
 jobs:
   packages:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --shm-size 2g
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
-        with:
-          cache: test-all
-      - run: .github/as-root make test-all package
+      - run: .ci/run all
+      - run: make package
       - uses: actions/upload-artifact@v4
         with:
           name: packages

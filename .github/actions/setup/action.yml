@@ -1,29 +1,32 @@
+# All jobs run as root in a Debian 12 container. Its glibc decides where the packages run, and its
+# compiler and oneDNN decide the numerics class. It is privileged because tests mount file systems
+# and create network namespaces.
 name: Set up
-description: Installs what .ci/run needs, and restores the caches of Go and of .cache.
-inputs:
-  cache:
-    description: The name of the job's cache.
-    required: true
+description: Installs what .ci/run needs, and restores the one cache that all jobs share.
+outputs:
+  cache-key:
+    description: The key under which to save the cache.
+    value: ${{ steps.cache.outputs.cache-primary-key }}
+  cache-hit:
+    description: Whether a cache with that key exists.
+    value: ${{ steps.cache.outputs.cache-hit }}
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@v5
-      with:
-        go-version-file: go.mod
-        cache: false
+    - shell: bash
+      run: |
+        apt-get update -q
+        apt-get install -y -q --no-install-recommends bsdextrautils bzip2 iproute2 jq python3-pip python3-venv unzip xz-utils zstd
+        cache=/var/cache/ringleader-ci
+        install -d -m 755 $cache
+        ln -s $cache .cache
+        git config --system --add safe.directory "$PWD"
+        printf '%s\n' GOCACHE=$cache/go-build GOMODCACHE=$cache/go-modules >>"$GITHUB_ENV"
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
-    # Tests run programs as the user nobody, who must reach the clone and the cache.
-    - shell: bash
-      run: |
-        cache=/var/cache/ringleader-ci
-        sudo install -d -m 755 -o "$USER" $cache
-        ln -s $cache .cache
-        chmod o+x "$HOME"
-        sudo git config --system --add safe.directory "$PWD"
-        printf '%s\n' GOCACHE=$cache/go-build GOMODCACHE=$cache/go-modules >>"$GITHUB_ENV"
-    - uses: actions/cache@v4
+    - uses: actions/cache/restore@v4
+      id: cache
       with:
         path: /var/cache/ringleader-ci
-        key: ${{ inputs.cache }}-${{ hashFiles('go.sum', 'tools/go.sum', 'scripts/*.txt', 'scripts/*.sh') }}
+        key: tools-${{ hashFiles('go.sum', 'tools/go.sum', 'scripts/*.txt', 'scripts/*.sh') }}
