@@ -74,9 +74,10 @@ func TestPublishedStep(t *testing.T) {
 	}
 }
 
-// checkCounts compares the counts of a small step with what the watched kernels of a library do.
-func checkCounts(t *testing.T, environment []string) {
-	c, out := countStep(t, append(environment, "RINGLEADER_EMULATION=kernels=counted"), "--preset", "small", "--users", "1", "--items", "500")
+// TestCounts compares the counts of a small step with what the PTX of its kernels does.
+func TestCounts(t *testing.T) {
+	slowtest.Mark(t)
+	c, out := countStep(t, []string{"RINGLEADER_EMULATION=kernels=counted"}, "--preset", "small", "--users", "1", "--items", "500")
 	type observation struct{ read, written, mma, conflicts float64 }
 	launches := map[string][]observation{}
 	for line := range strings.Lines(out) {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	useChosenFault()
 	keepContext()
 	goleak.VerifyTestMain(m)
 }
@@ -54,6 +55,8 @@ func openWith(t testing.TB, o Options) device.Device {
 // TestDevice uses cuBLASLt if it is installed. make test-cuda provides an emulated one.
 func TestDevice(t *testing.T) { devicetest.Run(t, openDevice) }
 
+// TestOwnProducts runs only this package's kernels. The emulated device executes their PTX.
 func TestOwnProducts(t *testing.T) {
+	t.Setenv("RINGLEADER_EMULATION", "kernels=ptx")
 	devicetest.Run(t, func(t testing.TB) device.Device { return openWith(t, Options{OwnProducts: true}) })
 }

@@ -49,7 +49,7 @@ var orderFaults = []fault{
 	{"no wait for a step", "NarrowAttention", "flash.cuh", "await_copies<1>()", nothing},
 	{"wait for the step before", "NarrowAttention", "flash.cuh", "await_copies<1>()", "await_copies<2>()"},
 	{"no group of copies", "NarrowAttention", "flash.cuh", "commit_copies()", nothing},
-	{"no empty group behind the end", "NarrowAttention", "flash.cuh", "commit_copies()", "token < end ? emulation::commit_group() : (void)0"},
+	{"no empty group behind the end", "NarrowAttention", "flash.cuh", "commit_copies()", "token < end ? (commit_copies)() : (void)0"},
 	{"no barrier before a step", "NarrowAttention", "flash.cuh", "«__syncthreads()»; // all copies", nothing},
 	{"no barrier behind the last step", "NarrowAttention", "flash.cuh", "} «__syncthreads()»; }", nothing},
 	{"no barrier before a warp's results", "NarrowAttention", "flash.cuh", "__syncwarp()", nothing},
@@ -57,9 +57,11 @@ var orderFaults = []fault{
 	{"no barrier in a reduction", "NarrowNorm", "vector.cuh", "__syncthreads()", nothing},
 	{"reductions in one half", "NarrowNorm", "vector.cuh", "1 - half", "0"},
 	{"no barrier between parts", "NarrowBias", "narrow.cu", "__syncthreads()", nothing},
+	{"no barrier before ballots are read", "ScatterAdd", "scatter.cu", "«__syncthreads()»; // all ballots are written", nothing},
+	{"no barrier before the next ballots", "ScatterAdd", "scatter.cu", "«__syncthreads()»; // all ballots are read", nothing},
 }
 
-var orderedFiles = []string{"flash.cu", "flash.cuh", "loss.cu", "narrow.cu", "residual.cu", "vector.cuh"}
+var orderedFiles = []string{"flash.cu", "flash.cuh", "loss.cu", "narrow.cu", "residual.cu", "scatter.cu", "vector.cuh"}
 
 // maskFaults remove each mask and bound of those files that protects a result or memory, or move
 // it.
@@ -112,6 +114,9 @@ var maskFaults = []fault{
 	{"a masked pool divides by 0", "DenseAllActionMasked", "loss.cu", "sum == 0", "false"},
 	{"a repeated positive is lost", "DenseAllAction", "loss.cu", "next[j]", "-1"},
 	{"a chunk keeps earlier gradients", "DenseAllActionChunks", "loss.cu", "dv[j * ldv + c] = 0", "0.0f"},
+
+	{"indices behind the batch count", "ScatterAdd", "scatter.cu", "first + threadIdx.x < rows", "true"},
+	{"a block owns only its first row", "ScatterAdd", "scatter.cu", "static_cast<uint32_t>(row) % gridDim.x", "static_cast<uint32_t>(row)"},
 }
 
 // startFaults are faults by name that BFloat16Fault must find, with the operator that it names.

@@ -17,25 +17,18 @@ import (
 
 var faults = slices.Concat(sizeFaults, softmaxFaults, orderFaults, maskFaults)
 
-// faultVariable selects a fault by its index. One library has all faults.
-const faultVariable = "RINGLEADER_KERNEL_FAULT"
-
 // TestPlantedFaults checks that the conformance suite finds each fault: by a wrong value or, except
-// for sizeFaults and softmaxFaults, by a report of the emulation. All kernels are watched.
+// for sizeFaults and softmaxFaults, by a report of the emulation. The kernels run as PTX.
 func TestPlantedFaults(t *testing.T) {
 	planted := os.Getenv("RINGLEADER_PLANTED")
 	if planted == "" {
 		t.Skip("RINGLEADER_PLANTED is not set: run make test-cuda")
 	}
 	slowtest.Mark(t)
-	library := buildFaults(t, filepath.Dir(planted))
-	// The kernels of a preloaded library replace those of the emulated device.
-	with := func(fault int) []string {
-		return []string{"LD_PRELOAD=" + library, fmt.Sprintf("%s=%d", faultVariable, fault)}
-	}
+	images := buildFaults(t, filepath.Dir(planted))
 	run := func(t *testing.T, fault int, tests string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout", "10m", "-test.run", tests)
-		cmd.Env = append(os.Environ(), with(fault)...)
+		cmd.Env = append(os.Environ(), imagesVariable+"="+images, fmt.Sprintf("%s=%d", faultVariable, fault))
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
@@ -65,10 +58,6 @@ func TestPlantedFaults(t *testing.T) {
 		if out, err := run(t, -1, "^Test(OwnProducts|SelfCheck)$/^(library|"+strings.Join(scenarios, "|")+")$"); err != nil {
 			t.Errorf("%v:\n%s", err, out)
 		}
-	})
-	t.Run("counts", func(t *testing.T) {
-		t.Parallel()
-		checkCounts(t, with(-1))
 	})
 }
 
@@ -101,42 +90,6 @@ func (f fault) locate(t *testing.T, text string) span {
 		t.Fatalf("%s has %q %d times, want once: adapt the list of faults to the kernel", f.file, f.right, len(found))
 	}
 	return span{found[0][2], found[0][3]}
-}
-
-// buildFaults compiles a copy of the kernels with all faults, and returns the library's file.
-func buildFaults(t *testing.T, emulation string) string {
-	t.Helper()
-	dir := t.TempDir()
-	sources, _ := filepath.Glob("kernels/*.cu*") // the pattern is valid
-	var files []string
-	for _, source := range sources {
-		name, text := filepath.Base(source), readFile(t, source)
-		for i, f := range faults {
-			if f.file == name {
-				at := f.locate(t, text)
-				text = fmt.Sprintf("%s(chosen_fault == %d ? (%s) : (%s))%s", text[:at.lo], i, f.wrong, text[at.lo:at.hi], text[at.hi:])
-			}
-		}
-		if name == "common.cuh" {
-			text += fmt.Sprintf("#include <stdlib.h>\nstatic const int chosen_fault = atoi(getenv(%q));\n", faultVariable)
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if filepath.Ext(name) == ".cu" {
-			files = append(files, filepath.Join(dir, name))
-		}
-	}
-	toolkit, err := exec.CommandContext(t.Context(), "../../scripts/cuda-toolkit.sh").Output()
-	if err != nil {
-		t.Fatalf("find the CUDA toolkit: %v", err)
-	}
-	library := filepath.Join(dir, "libfaults.so")
-	args := append([]string{strings.TrimSpace(string(toolkit)), emulation, library}, files...)
-	if out, err := exec.CommandContext(t.Context(), "emulation/build.sh", args...).CombinedOutput(); err != nil {
-		t.Fatalf("compile the faults: %v\n%s", err, out)
-	}
-	return library
 }
 
 func readFile(t *testing.T, file string) string {

@@ -23,9 +23,12 @@ var images embed.FS
 
 const imageDir = "kernels/built"
 
-// integerImage has kernels that only add integers. No compiler can change their bits, so the image
-// is no part of the numerics class.
-const integerImage = "words"
+// exactImages are not part of the numerics class, because no compiler can change their results:
+// they only add integers, or add floats in a fixed order. See decision 0034.
+var exactImages = []string{"scatter", "words"}
+
+// readImage is a variable so that tests can load kernels with planted faults.
+var readImage = func(file string) ([]byte, error) { return images.ReadFile(path.Join(imageDir, file)) }
 
 // imageSuffix returns the end of the names of the images for a GPU with this compute capability.
 // Machine code runs on all GPUs with the same major number and at least the same minor number.
@@ -53,11 +56,11 @@ func (d *gpu) loadKernels() error {
 	}
 	h := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(kernel.Images)) {
-		image, err := images.ReadFile(path.Join(imageDir, name+suffix))
+		image, err := readImage(name + suffix)
 		if err != nil {
 			return err
 		}
-		if name != integerImage {
+		if !slices.Contains(exactImages, name) {
 			fmt.Fprintf(h, "%s %d\n%s", name, len(image), image)
 		}
 		if err := d.loadImage(name, string(image)); err != nil {

@@ -12,6 +12,7 @@ import (
 // TestSelfCheck checks that sound kernels pass, with all sources of products. TestPlantedFaults
 // runs it with faulty ones.
 func TestSelfCheck(t *testing.T) {
+	t.Setenv("RINGLEADER_EMULATION", "kernels=ptx")
 	for name, o := range map[string]Options{"library": {}, "own": {OwnProducts: true}} {
 		t.Run(name, func(t *testing.T) {
 			d := openWith(t, o).(*gpu)

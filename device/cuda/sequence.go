@@ -36,6 +36,10 @@ func (l *lane) ScatterAdd(dst, src device.Mat, index device.I32) {
 // src is divided into parts.
 const scatterBlocks = 512
 
+// maxScatterBlocks bounds the work for a large table, because every block scans all indices. Beyond
+// it, scatter_rows replaces scatter_add, which needs a block for each row of the table.
+const maxScatterBlocks = 1024
+
 // scatterParts returns the number of parts of src and their length.
 func scatterParts(dst device.Mat, rows int) (parts, partLength int) {
 	parts = min(max(scatterBlocks/max(dst.Rows, 1), 1), max(ceilDiv(rows, partRows), 1))
@@ -45,6 +49,10 @@ func scatterParts(dst device.Mat, rows int) (parts, partLength int) {
 
 func (o op) queueScatterAdd(dst, src device.Mat, index device.I32) {
 	parts, partLength := scatterParts(dst, src.Rows)
+	if parts == 1 && dst.Rows > maxScatterBlocks {
+		o.launch(grid{min(src.Rows, maxScatterBlocks), 1}, kernel.ScatterRows(chosenRows(dst, src.Rows), dst.Cols, dst.Rows, src, src.Rows, index, o.l.bad))
+		return
+	}
 	sums := onlyScratch[float32](o, (parts-1)*dst.Rows*dst.Cols)
 	o.launch(grid{dst.Rows, parts}, kernel.ScatterAdd(dst, dst.Cols, dst.Rows, src, src.Rows, index, o.l.bad, sums, partLength))
 	if parts > 1 {

@@ -25,7 +25,7 @@ func testGather(e *env) {
 // testScatterAdd compares bits, because the contract defines the order of additions.
 func testScatterAdd(e *env) {
 	// in the last shapes, many rows are added to few
-	for _, s := range [][4]int{{0, 5, 3, 0}, {1, 1, 1, 0}, {60, 7, 33, 0}, {60, 7, 33, 3}, {2000, 3, 300, 0}, {1025, 200, 5, 3}, {10 * 256, 2, 3, 0}} {
+	for _, s := range [][4]int{{0, 5, 3, 0}, {1, 1, 1, 0}, {60, 7, 33, 0}, {60, 7, 33, 3}, {300, 1100, 5, 3}, {2000, 3, 300, 0}, {1025, 200, 5, 3}, {10 * 256, 2, 3, 0}} {
 		n, rows, cols, gap := s[0], s[1], s[2], s[3]
 		src, dst, index := e.normalGrid(n, cols), e.normalGrid(rows, cols), e.randomInts(n, rows)
 		m := e.newMat(dst, gap)

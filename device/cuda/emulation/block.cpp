@@ -9,12 +9,10 @@
 #include <cstdio>
 #include <vector>
 
-#include "async.h"
 #include "configuration.h"
 #include "fault.h"
 #include "fiber.h"
 #include "shared.h"
-#include "watch.h"
 
 namespace emulation {
 Thread *self;
@@ -84,7 +82,6 @@ static void wait(const char *what) {
 
 static void open_barrier() {
   at_barrier = 0;
-  watch_barrier();
   yes_before = yes_now, yes_now = 0;
   in_order(threads.size(), [](unsigned i) {
     if (!threads[i].done) make_ready(&threads[i]);
@@ -143,7 +140,6 @@ static void leave(Thread *thread) {
 static void run_thread() {
   for (;;) {
     body.call(body.arguments);
-    end_copies();
     Fiber *fiber = self->fiber;
     leave(self);
     Thread *thread = next_ready();
@@ -200,8 +196,6 @@ static void begin_block() {
     warps[i].meetings.clear();
   }
   poison_shared();
-  forget_copies();
-  watch_barrier();
   in_order(n, [](unsigned i) { make_ready(&threads[i]); });
 }
 

@@ -26,13 +26,16 @@ static bool set(Configuration &c, const std::string &setting) {
   if (setting == "threads=reversed") return c.threads_reversed = true;
   if (setting == "sums=whole") return c.whole_sums = true;
   if (setting == "copies=counted") return c.counts_copies = true;
-  if (setting == "kernels=counted") return c.counts_kernels = true;
+  if (setting == "kernels=ptx") return c.major = 10, c.minor = 0, c.interprets_ptx = true;
+  if (setting == "kernels=counted") return c.counts_kernels = true, set(c, "kernels=ptx");
   if (setting == "kernels=skipped") return c.skips_kernels = true;
   if (setting == "products=declined") return c.declines_products = true;
   if (setting == "work=late") return c.late = true;
   if (setting == "mode=exclusive") return c.exclusive = true;
   if (setting == "devices=none") return c.devices = 0, true;
   if (setting == "pinning=refused") return c.refuses_pinning = true;
+  if (setting == "spinning=refused") return c.refuses_spinning = true;
+  if (setting == "results=unstable") return c.unstable = true;
   if (name == "shard" && number(value, 1 << 20, &n)) return c.shard_seconds = static_cast<double>(n) / 1e3, c.skips_kernels = true;
   if (name == "driver" && number(value, 99999, &n)) return c.driver = static_cast<int>(n), true;
   if (name == "memory" && number(value, 1 << 20, &n)) return c.memory = static_cast<size_t>(n) << 20, true;

@@ -2,7 +2,7 @@
 // when a context is created, and has a comma-separated list:
 //
 // 	blocks=reversed     run the last block of a launch first
-// 	threads=reversed    run the last thread of a block first
+// 	threads=reversed    run the last thread of a block first; in PTX, the last warp
 // 	work=late           run work when a caller waits for the stream (default: when it is queued)
 // 	memory=MIB          size of the device memory (default 4096)
 // 	devices=N           number of devices (default 1); none: cuInit finds no device
@@ -12,10 +12,13 @@
 // 	sums=whole          cuBLASLt selects algorithms that do not split sums
 // 	fail=N              fail in the N-th launch and all later calls, as a lost device does
 // 	copies=counted      report the bytes that were copied from and to the device when a context ends
-// 	kernels=counted     report what each launch has done: see watch.h
+// 	kernels=ptx         interpret the program's PTX, which it loads for compute capability 10.0
+// 	kernels=counted     the same, and report what each launch has done: see ptx/ptx.h
 // 	kernels=skipped     compute nothing, so that a job of any size runs: see skipped.h
 // 	shard=MS            the same, but the work takes time, MS for a shard's kernels: see timing.h
 // 	pinning=refused     pin no memory of the program, and allocate only the lanes' pinned buffers
+// 	spinning=refused    fail each wait in which a real driver would spin
+// 	results=unstable    cuBLASLt's results in bfloat16 depend on the process
 // 	products=declined   cuBLASLt has no algorithm for any shape
 #pragma once
 #include <cstddef>
@@ -24,7 +27,7 @@ namespace emulation {
 struct Configuration {
   bool blocks_reversed = false, threads_reversed = false, late = false, whole_sums = false, counts_copies = false, exclusive = false;
   bool counts_kernels = false, skips_kernels = false, declines_products = false;
-  bool refuses_pinning = false;
+  bool refuses_pinning = false, refuses_spinning = false, interprets_ptx = false, unstable = false;
   double shard_seconds = 0;
   size_t memory = size_t(4096) << 20;
   int devices = 1, major = 9, minor = 0, driver = 13000;

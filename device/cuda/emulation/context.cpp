@@ -16,6 +16,7 @@ namespace emulation {
 static thread_local std::vector<Context *> stack;
 static std::set<Context *> contexts;
 static CUctx_st *primaries[16];
+static unsigned primary_flags[16];
 static bool initialised;
 
 void DeviceLock::lock() {
@@ -55,6 +56,7 @@ static CUctx_st *make_context(CUdevice device, bool primary) {
   auto context = new CUctx_st;
   context->device = device, context->primary = primary, context->uses = 1;
   context->launches_to_failure = configuration().fail;
+  context->sleeps = primary && (primary_flags[device] & CU_CTX_SCHED_BLOCKING_SYNC);
   contexts.insert(context);
   return context;
 }
@@ -144,6 +146,12 @@ CUresult CUDAAPI cuDevicePrimaryCtxRetain(CUcontext *context, CUdevice device) {
   return (*context = primary) ? CUDA_SUCCESS : CUDA_ERROR_INVALID_VALUE;
 }
 
+CUresult CUDAAPI cuDevicePrimaryCtxSetFlags(CUdevice device, unsigned flags) {
+  Call call(false);
+  if (device < 0 || device >= configuration().devices) return CUDA_ERROR_INVALID_DEVICE;
+  return primary_flags[device] = flags, CUDA_SUCCESS;
+}
+
 CUresult CUDAAPI cuDevicePrimaryCtxRelease(CUdevice device) {
   Call call(false);
   if (device < 0 || device >= 16 || !primaries[device]) return CUDA_ERROR_INVALID_CONTEXT;
@@ -176,5 +184,6 @@ CUresult CUDAAPI cuCtxGetDevice(CUdevice *device) {
 }
 CUresult CUDAAPI cuCtxSynchronize() {
   Call call;
-  return call.refused ? call.refused : finish_all(call.context);
+  if (call.refused) return call.refused;
+  return refuses_wait(call.context->sleeps, __func__) ? CUDA_ERROR_NOT_SUPPORTED : finish_all(call.context);
 }

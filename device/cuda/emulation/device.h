@@ -16,9 +16,7 @@
 #include <cuda_bf16.h>
 #include <cuda_fp16.h>
 
-#include "async.h"
 #include "block.h"
-#include "watch.h"
 
 #undef __global__
 #undef __device__

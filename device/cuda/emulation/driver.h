@@ -24,6 +24,7 @@ struct Context {
   int uses; // reference count of a primary context
   CUresult broken = CUDA_SUCCESS; // the first error of the device, which all later calls return
   long launches_to_failure = 0;   // launches until the injected failure; 0: none
+  bool sleeps = false;            // in its waits, rather than spinning
   std::set<CUstream> streams;
   std::set<CUevent> events;
   std::set<CUmodule> modules;
@@ -64,6 +65,8 @@ CUresult submit(Context *context, CUstream stream, Work work);
 // finish runs all pending work of a stream, and finish_all that of a context.
 CUresult finish(Context *context, CUstream stream);
 CUresult finish_all(Context *context);
+// refuses_wait reports a wait that would spin, if the settings forbid that.
+bool refuses_wait(bool sleeps, const char *function);
 // fails counts a launch and returns true if the settings inject a failure into this launch.
 bool fails(Context *context, const char *launch);
 } // namespace emulation
@@ -80,6 +83,7 @@ struct CUstream_st {
 };
 struct CUevent_st {
   emulation::Context *context;
+  bool sleeps;
   CUstream stream = nullptr;
   unsigned long long at = 0; // complete when its stream has done this many pieces of work
   double seconds = 0;        // time of completion

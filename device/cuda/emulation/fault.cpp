@@ -55,12 +55,4 @@ __attribute__((constructor)) static void catch_signals() {
     sigaction(signal, &action, nullptr);
   }
 }
-
-void check_access(const void *address, size_t bytes, bool write) {
-  auto a = holding(reinterpret_cast<uintptr_t>(address));
-  // otherwise the address is in shared memory or on a stack
-  bool inside = a && reinterpret_cast<uintptr_t>(address) <= a->address + a->bytes + 255;
-  if (bytes && inside && (a->freed || reinterpret_cast<uintptr_t>(address) + bytes > a->address + a->bytes))
-    fail("%s %zu bytes at %p: %s", write ? "writes" : "reads", bytes, address, describe(reinterpret_cast<uintptr_t>(address)));
-}
 } // namespace emulation

@@ -9,6 +9,4 @@ void report(const char *format, ...) __attribute__((format(printf, 1, 2)));
 [[noreturn]] void escape_with(const char *message);
 // set_in_kernel says that this thread runs a kernel, so that its faults are the kernel's.
 void set_in_kernel(bool yes);
-// check_access leaves the kernel unless memory may be accessed.
-void check_access(const void *address, size_t bytes, bool write);
 } // namespace emulation

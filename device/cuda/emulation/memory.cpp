@@ -90,8 +90,6 @@ bool within(uintptr_t address, size_t bytes, const char *what) {
   return false;
 }
 
-bool in_arena(uintptr_t address) { return address < arena_end && address >= arena_end - arena_bytes; }
-
 bool pinned(const void *address) {
   auto a = holding(reinterpret_cast<uintptr_t>(address));
   return a && a->host && !a->freed && reinterpret_cast<uintptr_t>(address) < a->address + a->bytes;

@@ -26,8 +26,6 @@ bool release(uintptr_t address, bool host);
 const Allocation *holding(uintptr_t address);
 // within reports whether a range is within one live allocation, and writes a report if it is not.
 bool within(uintptr_t address, size_t bytes, const char *what);
-// in_arena reports whether an address lies among the allocations, and not on a stack or the heap.
-bool in_arena(uintptr_t address);
 bool pinned(const void *address);
 // pin registers host memory of the program as page-locked, and unpin ends that. They report an
 // error and return false if the memory is already pinned, or is not.

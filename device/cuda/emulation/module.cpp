@@ -1,6 +1,6 @@
 // Modules and launches. This library contains the program's kernels, compiled for the host. A
 // module is either an image made by nvcc, which must contain the name of a kernel, or a shared
-// library of kernels, which tests load from a file.
+// library of kernels, which tests load from a file. With kernels=ptx, the image itself is executed.
 #include "driver.h"
 
 #include <algorithm>
@@ -11,21 +11,25 @@
 
 #include "configuration.h"
 #include "fault.h"
+#include "interpreted.h"
 #include "memory.h"
 #include "registry.h"
 #include "skipped.h"
-#include "watch.h"
 
 using namespace emulation;
 
 struct CUfunc_st {
-  Kernel *kernel; // may be null if kernels are skipped
+  Kernel *kernel; // may be null if kernels are skipped or interpreted
   std::string name;
+  const ptx::Kernel *interpreted = nullptr;
   int most_dynamic = 48 << 10; // limit of dynamic shared memory in bytes
+
+  unsigned most_threads() const { return interpreted ? interpreted->max_threads : kernel->most_threads; }
 };
 struct CUmod_st {
   std::string image;
   void *library;
+  const ptx::Module *interpreted;
   std::vector<std::unique_ptr<CUfunc_st>> functions;
 };
 
@@ -62,7 +66,9 @@ bool fails(Context *context, const char *launch) {
 }
 
 static CUresult add_module(Context *context, CUmodule *module, std::string image, void *library) {
-  *module = new CUmod_st{std::move(image), library, {}};
+  const ptx::Module *interpreted = nullptr;
+  if (configuration().interprets_ptx && !(interpreted = load_ptx(image))) return CUDA_ERROR_INVALID_PTX;
+  *module = new CUmod_st{std::move(image), library, interpreted, {}};
   context->modules.insert(*module);
   return CUDA_SUCCESS;
 }
@@ -99,6 +105,13 @@ CUresult CUDAAPI cuModuleGetFunction(CUfunction *function, CUmodule module, cons
   Call call;
   if (call.refused) return call.refused;
   if (!call.context->modules.count(module)) return CUDA_ERROR_INVALID_HANDLE;
+  if (module->interpreted) {
+    auto found = module->interpreted->find(name);
+    if (found == module->interpreted->end()) return report("kernel %s is not in this module", name), CUDA_ERROR_NOT_FOUND;
+    *function = module->functions.emplace_back(new CUfunc_st{nullptr, name, &found->second}).get();
+    (*function)->most_dynamic -= static_cast<int>(found->second.static_shared);
+    return CUDA_SUCCESS;
+  }
   Kernel *kernel = find_kernel(name);
   bool there = module->library || module->image.find(name) != std::string::npos;
   if ((!kernel && !configuration().skips_kernels) || !there) {
@@ -121,7 +134,7 @@ CUresult CUDAAPI cuFuncSetAttribute(CUfunction function, CUfunction_attribute at
 }
 CUresult CUDAAPI cuFuncGetAttribute(int *value, CUfunction_attribute attribute, CUfunction function) {
   switch (attribute) {
-  case CU_FUNC_ATTRIBUTE_MAX_THREADS_PER_BLOCK: return *value = static_cast<int>(function->kernel->most_threads), CUDA_SUCCESS;
+  case CU_FUNC_ATTRIBUTE_MAX_THREADS_PER_BLOCK: return *value = static_cast<int>(function->most_threads()), CUDA_SUCCESS;
   case CU_FUNC_ATTRIBUTE_MAX_DYNAMIC_SHARED_SIZE_BYTES: return *value = function->most_dynamic, CUDA_SUCCESS;
   default: return *value = 0, CUDA_SUCCESS;
   }
@@ -142,16 +155,15 @@ static CUresult run_grid(const char *name, Body body, dim3 grid, dim3 block, uns
     good = run_block(body);
   }
   set_in_kernel(false);
-  report_counts(name);
   return good ? CUDA_SUCCESS : CUDA_ERROR_ILLEGAL_ADDRESS;
 }
 
 static const char *refusal(CUfunction f, dim3 grid, dim3 block, unsigned shared) {
   unsigned long long threads = 1ull * block.x * block.y * block.z;
   if (!threads || !grid.x || !grid.y || !grid.z) return "nothing to launch";
-  if ((!configuration().skips_kernels && threads > f->kernel->most_threads) || block.z > 64) return "more threads than its __launch_bounds__ allow";
+  if ((!configuration().skips_kernels && threads > f->most_threads()) || block.z > 64) return "more threads than its __launch_bounds__ allow";
   if (grid.x > 0x7fffffff || grid.y > 65535 || grid.z > 65535) return "a grid that is too large";
-  if (shared > static_cast<unsigned>(f->most_dynamic)) return "more dynamic shared memory than was asked for with cuFuncSetAttribute";
+  if (static_cast<long>(shared) > f->most_dynamic) return "more dynamic shared memory than was asked for with cuFuncSetAttribute";
   return nullptr;
 }
 } // namespace emulation
@@ -169,6 +181,7 @@ CUresult CUDAAPI cuLaunchKernel(CUfunction f, unsigned gx, unsigned gy, unsigned
   if (fails(call.context, f->name.c_str())) return call.context->broken;
   time_kernel(stream);
   if (configuration().skips_kernels) return skip_kernel(f->name, parameters, used(call.context)), CUDA_SUCCESS;
+  if (f->interpreted) return submit(call.context, stream, interpret_launch(f->name, *f->interpreted, {{gx, gy, gz}, {bx, by, bz}, shared, {}}, parameters));
   Kernel *kernel = f->kernel;
   std::shared_ptr<void> arguments(kernel->pack(parameters), kernel->drop);
   return submit(call.context, stream, [=] { return run_grid(kernel->name, {kernel->call, arguments.get()}, grid, block, shared); });

@@ -24,11 +24,6 @@ void begin_shared(unsigned size) {
   bytes = (size + alignment - 1) / alignment * alignment;
 }
 
-bool in_shared(const void *address, size_t size) {
-  auto at = reinterpret_cast<uintptr_t>(address), begin = reinterpret_cast<uintptr_t>(dynamic_shared());
-  return at >= begin && at + size <= begin + bytes;
-}
-
 void poison_shared() { std::memset(memory + most - bytes, 0xff, bytes); }
 
 void *dynamic_shared() { return memory + most - bytes; }

@@ -5,9 +5,6 @@
 namespace emulation {
 constexpr size_t most_shared = 256 << 10;
 
-// in_shared reports whether a range lies within the dynamic shared memory.
-bool in_shared(const void *address, size_t size);
-
 // begin_shared allocates dynamic shared memory for a launch. poison_shared fills it before each
 // block, so that no block reads the data of an earlier one.
 void begin_shared(unsigned bytes);

@@ -51,6 +51,11 @@ CUresult submit(Context *context, CUstream stream, Work work) {
   return configuration().late ? CUDA_SUCCESS : reach(stream, stream->issued);
 }
 
+bool refuses_wait(bool sleeps, const char *function) {
+  if (sleeps || !configuration().refuses_spinning) return false;
+  return report("%s would spin: want the flag BLOCKING_SYNC", function), true;
+}
+
 static bool known(Context *context, CUstream stream) { return !stream || context->streams.count(stream); }
 } // namespace emulation
 
@@ -77,6 +82,7 @@ CUresult CUDAAPI cuStreamSynchronize(CUstream stream) {
   Call call;
   if (call.refused) return call.refused;
   if (!known(call.context, stream)) return CUDA_ERROR_INVALID_HANDLE;
+  if (refuses_wait(call.context->sleeps, __func__)) return CUDA_ERROR_NOT_SUPPORTED;
   time_stream_wait(stream);
   return finish(call.context, stream);
 }
@@ -113,10 +119,10 @@ CUresult CUDAAPI cuLaunchHostFunc(CUstream stream, CUhostFn function, void *argu
   return submit(call.context, stream, [=] { return function(argument), CUDA_SUCCESS; });
 }
 
-CUresult CUDAAPI cuEventCreate(CUevent *event, unsigned) {
+CUresult CUDAAPI cuEventCreate(CUevent *event, unsigned flags) {
   Call call;
   if (call.refused) return call.refused;
-  *event = new CUevent_st{call.context};
+  *event = new CUevent_st{call.context, (flags & CU_EVENT_BLOCKING_SYNC) != 0};
   call.context->events.insert(*event);
   return CUDA_SUCCESS;
 }
@@ -145,6 +151,7 @@ CUresult CUDAAPI cuEventSynchronize(CUevent event) {
   Call call;
   if (call.refused) return call.refused;
   if (!call.context->events.count(event)) return CUDA_ERROR_INVALID_HANDLE;
+  if (refuses_wait(event->sleeps, __func__)) return CUDA_ERROR_NOT_SUPPORTED;
   wait_until(event->ends);
   return event->stream && call.context->streams.count(event->stream) ? reach(event->stream, event->at) : CUDA_SUCCESS;
 }

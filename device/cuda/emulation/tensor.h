@@ -2,9 +2,6 @@
 // warp, which is much faster than separate computations in each lane.
 #pragma once
 
-// UNWATCHED functions move registers, or report their accesses themselves.
-#define UNWATCHED __attribute__((no_sanitize("thread", "alignment")))
-
 namespace emulation {
 inline float bf16_low(uint32_t r) { return bits<float>(r << 16); }
 inline float bf16_high(uint32_t r) { return bits<float>(r & 0xffff0000u); }
@@ -34,9 +31,8 @@ inline void complete(void **brought, const char *name) {
     if (!brought[lane]) fail("%s without lane %d", name, lane);
 }
 
-UNWATCHED inline void combine_bf16(void **brought, uint32_t) {
+inline void combine_bf16(void **brought, uint32_t) {
   complete(brought, "mma_bf16");
-  counts.mma++;
   float a[16][16], b[16][8];
   for (int lane = 0; lane < 32; lane++) {
     auto f = static_cast<Fragments *>(brought[lane]);
@@ -61,15 +57,12 @@ struct MatrixRows {
   const unsigned char *row;
 };
 
-template <bool Transposed> UNWATCHED void combine_ldmatrix(void **brought, uint32_t) {
+template <bool Transposed> void combine_ldmatrix(void **brought, uint32_t) {
   complete(brought, "ldmatrix");
   uint16_t m[32][8];
-  bool busy[4][8] = {}; // by matrix and group of 4 banks
   for (int lane = 0; lane < 32; lane++) {
     auto row = static_cast<MatrixRows *>(brought[lane])->row;
     if (reinterpret_cast<uintptr_t>(row) % 16) fail("ldmatrix of lane %d reads %p, which is not aligned to 16 bytes", lane, static_cast<const void *>(row));
-    counts.bank_conflicts += std::exchange(busy[lane / 8][reinterpret_cast<uintptr_t>(row) / 16 % 8], true);
-    watch_access(row, 16, false);
     std::memcpy(m[lane], row, 16);
   }
   for (int lane = 0; lane < 32; lane++)
@@ -99,9 +92,13 @@ inline uint32_t pack_bf16(float lo, float hi) {
 inline void ldmatrix_x4(uint32_t (&r)[4], const void *row) { emulation::ldmatrix<false>(r, row); }
 inline void ldmatrix_x4_trans(uint32_t (&r)[4], const void *row) { emulation::ldmatrix<true>(r, row); }
 
-template <int BYTES> void copy_async(void *to, const void *from, bool wanted) { emulation::start_copy(to, from, BYTES, wanted); }
-inline void commit_copies() { emulation::commit_group(); }
-template <int PENDING> void await_copies() { emulation::await_groups(PENDING); }
+// Copies complete at once. Only the PTX interpreter finds a missing wait.
+template <int BYTES> void copy_async(void *to, const void *from, bool wanted) {
+  if (wanted) std::memcpy(to, from, BYTES);
+  else std::memset(to, 0, BYTES);
+}
+inline void commit_copies() {}
+template <int PENDING> void await_copies() {}
 
 // Subnormal results are flushed to 0.
 inline float exp2_fast(float x) { return x < -126 ? 0 : std::exp2(x); }

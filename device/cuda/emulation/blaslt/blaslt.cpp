@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <unistd.h>
 #include <cuda_bf16.h>
 #include <map>
 #include <vector>
@@ -207,6 +208,7 @@ LT int cublasLtMatmul(void *, void *desc, const void *alpha, const void *a, void
   if (fails(call.context, "a product")) return LT_EXECUTION_FAILED;
   time_product(static_cast<CUstream>(stream), 2.0 * static_cast<double>(p.rows * p.cols * p.inner));
   float x = *static_cast<const float *>(alpha), y = *static_cast<const float *>(beta);
+  if (configuration().unstable && p.a.element() == 2) x *= 1 + static_cast<float>(getpid() % 32768) * 0x1p-23f;
   auto result = submit(call.context, static_cast<CUstream>(stream), [=] {
     auto in = [](const void *at, size_t bytes, const char *what) { return within(reinterpret_cast<uintptr_t>(at), bytes, what); };
     if (!in(a, p.a.bytes(), "operand a of a product") || !in(b, p.b.bytes(), "operand b of a product") || !in(d, p.d.bytes(), "result of a product") ||

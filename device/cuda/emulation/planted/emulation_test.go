@@ -25,8 +25,17 @@ type gpu struct {
 // open creates a context on this thread. configuration.h describes the settings.
 func open(t testing.TB, settings string) *gpu {
 	t.Helper()
-	library := os.Getenv("RINGLEADER_PLANTED")
-	if library == "" {
+	g := openContext(t, settings)
+	var err error
+	g.module, err = cu.Load(os.Getenv("RINGLEADER_PLANTED"))
+	must(t, err)
+	return g
+}
+
+// openContext is open without the kernels.
+func openContext(t testing.TB, settings string) *gpu {
+	t.Helper()
+	if os.Getenv("RINGLEADER_PLANTED") == "" {
 		t.Skip("RINGLEADER_PLANTED is not set: run make test-cuda")
 	}
 	t.Setenv("RINGLEADER_EMULATION", settings)
@@ -37,9 +46,7 @@ func open(t testing.TB, settings string) *gpu {
 	must(t, err)
 	stream, err := cu.MakeStream(cu.NonBlocking)
 	must(t, err)
-	module, err := cu.Load(library)
-	must(t, err)
-	return &gpu{t, ctx, stream, module}
+	return &gpu{TB: t, ctx: ctx, stream: stream}
 }
 
 // close frees everything that open created. It returns an error if the context has leaks or had a

@@ -15,6 +15,7 @@ var Images = map[string][]string{
 	"narrow":    {"round_rows", "widen_rows", "narrow_gelu", "narrow_column_sums", "add_row_parts"},
 	"norm":      {"layer_norm", "layer_norm_backward", "layer_norm_weights", "l2_norm", "l2_norm_backward"},
 	"residual":  {"residual_norm", "residual_norm_backward"},
+	"scatter":   {"scatter_rows"},
 	"time":      {"encode_time", "encode_time_backward"},
 	"update":    {"to_fixed", "from_fixed", "raise_exponents", "to_blocks16", "to_blocks32", "from_blocks16", "from_blocks32", "squared_norm", "add_pairs", "sum_words", "hash", "adamw", "momentum"},
 	"words":     {"add_words"},
@@ -228,6 +229,11 @@ func ResidualNorm(y device.Mat, normed device.Mat16, mean device.F32, rstd devic
 // ResidualNormBackward calls residual_norm_backward of residual.cu.
 func ResidualNormBackward(dx device.Mat, dbranch device.Mat16, parts device.F32, dy device.Mat16, x device.Mat, gamma device.F32, mean device.F32, rstd device.F32, rows int, cols int, partRows int, key device.Dropout) Call {
 	return newCall("residual_norm_backward", 512, strided(reads|writes, Of(dx)), buffer(writes, dbranch.Data), buffer(writes, parts), buffer(reads, dy.Data), strided(reads, Of(x)), buffer(reads, gamma), buffer(reads, mean), buffer(reads, rstd), integer(rows), integer(cols), integer(partRows), dropout(key))
+}
+
+// ScatterRows calls scatter_rows of scatter.cu.
+func ScatterRows(dst device.Mat, cols int, dstRows int, src device.Mat, rows int, index device.I32, bad device.I32) Call {
+	return newCall("scatter_rows", 256, strided(reads|writes, Of(dst)), integer(cols), integer(dstRows), strided(reads, Of(src)), integer(rows), buffer(reads, index), buffer(writes, bad))
 }
 
 // EncodeTime calls encode_time of time.cu.
