@@ -33,3 +33,20 @@ func AdviceOf(d Device) string {
 	}
 	return ""
 }
+
+// LateAdvisor is a device that may find out only while it computes that it cannot run at full speed.
+type LateAdvisor interface {
+	// ReportAdvice makes the device call report at most once, from any goroutine, when that happens.
+	// It replaces the function of an earlier call.
+	ReportAdvice(report func(advice string))
+}
+
+// WatchAdvice passes on a device's advice: at once if it is known, and otherwise when it comes up.
+func WatchAdvice(d Device, report func(advice string)) {
+	if advice := AdviceOf(d); advice != "" {
+		report(advice)
+	}
+	if advisor, ok := As[LateAdvisor](d); ok {
+		advisor.ReportAdvice(report)
+	}
+}

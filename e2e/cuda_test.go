@@ -155,7 +155,7 @@ func TestCUDAMemory(t *testing.T) {
 // TestCUDALosses: a job has the same losses on a GPU as on a CPU, within a tolerance.
 func TestCUDALosses(t *testing.T) {
 	requireCUDA(t)
-	const steps, tolerance = 200, 1e-5 // docs/guides/cluster/cuda.md names them
+	const steps, tolerance = 200, 1e-5 // device/cuda/emulation/README.md names them
 	job := writeJob(t, steps)
 	curve := func(device string) []float64 {
 		dir, _ := runLocal(t, job, setFlags([]string{"what.shards=2", "how.deadlines.hang=20s", "how.device=" + device}, "--workers", "1")...)

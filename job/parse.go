@@ -70,8 +70,8 @@ func (s *Spec) noteSlowPrecision() []string {
 	if w := &s.What; s.How.Device != "cuda" || w.Precision != "float32" || w.HasProgram() || w.Task == TaskRank {
 		return nil
 	}
-	return []string{"what.precision is float32, so the matrix products use none of the GPU's tensor cores; " +
-		"bfloat16 does, and gives the job other bits (`ringleader job init --device cuda` writes such a job)"}
+	return []string{"what.precision is float32, so the matrix products use none of the GPU's tensor cores, and a step has about twice " +
+		"the memory traffic; bfloat16 avoids both, and gives the job different weights (`ringleader job init --device cuda` writes such a job)"}
 }
 
 // layer is a source of values: the file or an assignment. Later layers win.

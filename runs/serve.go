@@ -99,9 +99,7 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 
 // printAdvice prints a note if a device lacks something for its full speed.
 func printAdvice(warn io.Writer, dev device.Device) {
-	if advice := device.AdviceOf(dev); advice != "" {
-		fmt.Fprintln(warn, "note:", advice)
-	}
+	device.WatchAdvice(dev, func(advice string) { fmt.Fprintln(warn, "note:", advice) })
 }
 
 // openHost opens the CPU if it computes a part of the network beside a GPU.

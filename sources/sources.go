@@ -55,8 +55,8 @@ func (o *Opener) openSource(ctx context.Context, spec job.Spec, host training.Ho
 	if err := device.CheckPrecision(o.Device, spec.What.Precision); err != nil {
 		return nil, err
 	}
-	if advice := device.AdviceOf(o.Device); advice != "" && host.Note != nil {
-		host.Note(advice)
+	if host.Note != nil {
+		device.WatchAdvice(o.Device, host.Note)
 	}
 	return o.openData(ctx, spec.What, host)
 }

@@ -93,6 +93,7 @@ After "ringleader worker drain", a worker that is started again with the same
 				return errors.Join(err, cfg.Listener.Close(), cfg.Device.Close())
 			}
 			defer stop()
+			defer logDeclinedProducts(cfg.Device, cfg.Log)
 			if w.supervised {
 				supervised, stopped := cluster.Supervise(ctx, os.Stdin, os.Stdout, nil)
 				defer supervised.Close()
@@ -186,6 +187,7 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 		Programs:   w.programs, ProgramUser: w.programUser(), ProgramDevice: w.device.Name, Environment: os.Environ(), Sandbox: confined.Sandbox,
 		Environments: confined.Environments}
 	cfg.OpenSource = w.sources.Open
+	w.useKernelCache(cfg.Log)
 	if w.programs {
 		w.device.GPUs = opener.CountGPUs()
 	}

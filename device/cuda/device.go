@@ -31,6 +31,7 @@ type gpu struct {
 	library  *blaslt.Library // nil: this package's kernels compute products
 	products string          // describes what computes products, for users
 	advice   string          // see Advice
+	declined declinedProducts
 
 	report func(device.Launch) // see ReportLaunches
 	check  selfCheck
@@ -112,6 +113,9 @@ func Open(ordinal int, o Options) (device.Device, error) {
 	if err := checkGPU(d.dev, o); err != nil {
 		return nil, fmt.Errorf("open %s: %w", d.name, err)
 	}
+	// By default, a thread that waits for the GPU spins and takes a core from the batches and the
+	// all-reduce. A driver that refuses the flag still computes correctly.
+	_ = d.dev.SetPrimaryCtxFlags(cu.SchedBlockingSync)
 	if d.ctx, err = d.dev.RetainPrimaryCtx(); err != nil {
 		return nil, fmt.Errorf("open %s: %w", d.name, err)
 	}

@@ -4,8 +4,13 @@ package cuda
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/device/devicetest"
 )
 
 // TestReleasedClasses compares the numerics classes with those that release 0.8 prints. A running
@@ -26,5 +31,17 @@ func TestReleasedClasses(t *testing.T) {
 				t.Errorf("class %s, want one that begins with %s", d.Class(), want)
 			}
 		})
+	}
+}
+
+// TestSuiteRunsEveryKernel checks that the conformance suite leaves no kernel's PTX unexecuted.
+func TestSuiteRunsEveryKernel(t *testing.T) {
+	d := openWith(t, Options{OwnProducts: true}).(*gpu)
+	t.Cleanup(func() { _ = d.Close() })
+	unused := maps.Clone(d.kernels)
+	d.ReportLaunches(func(l device.Launch) { delete(unused, l.Kernel) })
+	devicetest.Bits(t, d)
+	if len(unused) > 0 {
+		t.Errorf("no scenario of devicetest launches %v", slices.Sorted(maps.Keys(unused)))
 	}
 }

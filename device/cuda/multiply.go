@@ -96,11 +96,15 @@ func (o op) queueLibraryProduct(p *product) bool {
 	if o.l.dev.library == nil || p.inner() == 0 {
 		return false
 	}
-	plan := o.planFor(blaslt.Shape{
+	shape := blaslt.Shape{
 		Rows: p.dst.Rows, Cols: p.dst.Cols, Inner: p.inner(), StrideA: p.a.Stride, StrideB: p.b.Stride, StrideC: p.dst.Stride,
 		TransA: p.transA, TransB: p.transB, BFloat16: p.a.BFloat16, Rounded: p.dst.BFloat16, Bias: !p.bias.IsZero(),
-	})
+	}
+	plan := o.planFor(shape)
 	if plan == nil {
+		if o.OK() {
+			o.l.dev.declined.countProduct(shape)
+		}
 		return false
 	}
 	if !p.bias.IsZero() {

@@ -27,7 +27,7 @@ type progress struct {
 
 func (p *progress) open() error {
 	for i := range p.events {
-		e, err := cu.MakeEvent(cu.DisableTiming)
+		e, err := cu.MakeEvent(cu.DisableTiming | cu.BlockingSyncEvent)
 		if err != nil {
 			return errors.Join(err, p.close())
 		}

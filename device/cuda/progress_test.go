@@ -45,3 +45,12 @@ func TestHeartbeatCountsFinishedWork(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestWaitsSleep checks that no wait for an event, a stream or the context would spin on a core.
+func TestWaitsSleep(t *testing.T) {
+	d := openFaulty(t, "spinning=refused,work=late")
+	productsOf(t, d, 1, nil) // fails the test if a wait is refused
+	if err := d.Close(); err != nil {
+		t.Error(err)
+	}
+}

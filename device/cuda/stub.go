@@ -15,3 +15,6 @@ func Count() (int, error) { return 0, ErrBuild }
 
 // Products is empty: no device is of this backend.
 func Products(device.Device) string { return "" }
+
+// DeclinedProducts returns 0: no device is of this backend.
+func DeclinedProducts(device.Device) (count int64, example string) { return 0, "" }

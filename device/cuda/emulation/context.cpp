@@ -2,6 +2,7 @@
 #include "driver.h"
 
 #include <cstring>
+#include <fstream>
 #include <memory>
 #include <utility>
 
@@ -80,6 +81,8 @@ CUresult CUDAAPI cuInit(unsigned) {
   std::lock_guard<DeviceLock> guard(device_lock());
   if (!read_configuration()) return CUDA_ERROR_INVALID_VALUE;
   if (!configuration().devices) return CUDA_ERROR_NO_DEVICE;
+  // Tests see by this file that the cache for compiled PTX was named in time, and is writable.
+  if (const char *cache = std::getenv("CUDA_CACHE_PATH"); cache && *cache && configuration().interprets_ptx) std::ofstream(std::string(cache) + "/emulated");
   initialised = true;
   return CUDA_SUCCESS;
 }
