@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests gpu-check from the unpacked archive, on the emulated device and without PyTorch. It then
-# injects a fault into the device, which gpu-check must report.
+# injects faults into the device, which gpu-check must report.
 #
 #   gpu-check-try.sh ARCHIVE EMULATION
 set -euo pipefail
@@ -12,15 +12,69 @@ die() { echo "gpu-check-try.sh: $*" >&2; exit 1; }
 tar -C "$work" -xzf "$archive"
 export LD_LIBRARY_PATH=$emulation
 cd "$work"
-# The limit is high, because the machine may be busy with other tests.
-gpu-check/gpu-check --small --python none --limit 300 --out good || die "a good device does not pass"
-for stage in device conformance repeat train step loss; do
-  grep -q "\"stage\": \"$stage\", \"verdict\": \"pass\"" good/summary.json || die "stage $stage did not pass: $(cat good/summary.json)"
-done
-grep -q '^| Ringleader | 1.00 | 1.00 |' good/figures.* || die "no figures: $(cat good/figures.*)"
 
-status=0
-RINGLEADER_EMULATION=fail=40 gpu-check/gpu-check --small --python none --limit 300 --only conformance,loss --out bad || status=$?
-[ $status = 1 ] || die "a device that fails: exit status $status, want 1"
-[ "$(grep -o '"verdict": "fail"' bad/summary.json | wc -l)" = 2 ] || die "a device that fails: want two stages that failed: $(cat bad/summary.json)"
+# check NAME STATUS SETTINGS FLAG...: runs gpu-check on a device with these settings, and wants the
+# exit status. The limit is high, because the machine may be busy with other tests.
+check() {
+  local want=$2 status=0
+  name=$1
+  RINGLEADER_EMULATION=$3 gpu-check/gpu-check --small --python none --limit 300 --out "$name" "${@:4}" >"$name.out" 2>&1 || status=$?
+  [ $status = "$want" ] || die "$name: exit status $status, want $want: $(cat "$name.out")"
+}
+
+# want VERDICT TEXT STAGE...: looks for the verdict in both reports of the last check.
+want() {
+  local stage
+  for stage in "${@:3}"; do
+    grep -q "\"stage\": \"$stage\", \"verdict\": \"$1\"" "$name/summary.json" ||
+      die "$name: want $1 for stage $stage: $(cat "$name/summary.json")"
+    grep -q "^| $stage | $1 |.*$2" "$name/figures.md" ||
+      die "$name: want $1 for stage $stage, with '$2': $(cat "$name/figures.md")"
+  done
+}
+
+check good 0 devices=3 --all
+want pass '' device conformance repeat train step loss
+want pass 'through a kill with 3 workers on 3' job
+want pass 'ms on 1, .* ms on 3' timing
+want skip 'needs PyTorch' torch programs race
+grep -q '^| Ringleader | 1.00 | 1.00 |' good/figures.md || die "no figures: $(cat good/figures.md)"
+[[ $(tail -n 1 good.out) == *'skipped: torch'* ]] || die "the last line hides a skipped stage: $(cat good.out)"
+
+check lost 1 fail=40 --only conformance,loss
+want fail '' conformance loss
+
+check unstable 1 results=unstable --skip conformance
+want fail 'again: state digest' job
+want skip 'not reached' torch timing
+
+check unstable-rounds 1 results=unstable --only loss --rounds 2
+want fail 'the rounds in bfloat16' loss
+
+check not-learning 1 kernels=skipped --only job
+want fail 'want it to fall' job
+
+check declined 1 products=declined --only job
+want fail 'cuBLASLt declined matrix products count=' job
+
+check old 1 capability=7.5
+want fail 'compute capability 7.5' device
+
+unset LD_LIBRARY_PATH
+if [[ $(gpu-check/ringleader devices) != *'no NVIDIA driver'* ]] || [ -e /usr/local/nvidia ] || [ -e /usr/local/cuda/compat ]; then
+  echo "gpu-check-try.sh: passed, but this machine has a driver, so the search for one was not tested"
+  exit
+fi
+check driverless 1 '' --all
+want fail 'no NVIDIA driver' device
+[ "$(wc -l <driverless.out)" = 1 ] || die "without a driver, want one message: $(cat driverless.out)"
+
+# Some container runtimes mount the driver here without telling the loader.
+if ! unshare --map-root-user --mount true; then
+  echo "gpu-check-try.sh: passed, but a container's driver was not tested, which needs user namespaces"
+  exit
+fi
+install -D "$emulation/libcuda.so.1" local/nvidia/lib64/libcuda.so.1
+unshare --map-root-user --mount sh -c 'mount --bind local /usr/local && gpu-check/gpu-check --only device --python none --out container' >container.out 2>&1 ||
+  die "a container's driver is not found: $(cat container.out)"
 echo "gpu-check-try.sh: all good"

@@ -13,7 +13,7 @@ PEAKS = {"H200 NVL": (835, 60), "H200": (989, 67), "H100 NVL": (835, 60), "H100 
 def runs(folder):
     """Returns reports by program, in the order of rounds. Programs are in the order of their first run."""
     found = {}
-    for file in sorted(folder.glob("*.json"), key=lambda f: (int(f.name.split(".")[0]), f.stat().st_mtime_ns)):
+    for file in sorted(folder.glob("*.*.json"), key=lambda f: (int(f.name.split(".")[0]), f.stat().st_mtime_ns)):
         number, label, _ = file.name.split(".")
         found.setdefault(label, {})[int(number)] = json.loads(file.read_text())
     return found
@@ -59,7 +59,9 @@ def main():
     out = pathlib.Path(sys.argv[1])
     device = out / "device" / "device.txt"
     facts = dict(line.split(": ", 1) for line in device.read_text().splitlines() if ": " in line) if device.exists() else {}
-    groups = {title: runs(out / name) for name, title in (("step", "Step of the published size"), ("loss", "The exact loss alone, forward and backward")) if (out / name).is_dir()}
+    groups = {title: runs(out / name) for name, title in (("timing", "One shard of the published size in bfloat16"), ("step", "Step of the published size"), ("loss", "The exact loss alone, forward and backward")) if (out / name).is_dir()}
+    if not groups and not any(out.glob("*/table.md")):
+        return
     reports = [r for found in groups.values() for group in found.values() for r in group.values()]
     smi = next((v for k, v in facts.items() if k.startswith("nvidia-smi")), "none")
     classes = sorted({r["class"] for r in reports if "class" in r})
@@ -75,9 +77,6 @@ def main():
     for stage, title in (("programs", "Examples through faults"), ("race", "Steps of programs: PyTorch's time divided by Ringleader's")):
         if (out / stage / "table.md").exists():
             print(f"### {title}\n\n{(out / stage / 'table.md').read_text()}")
-    print("| stage | verdict | seconds | |\n|---|---|---|---|")
-    for s in json.loads((out / "summary.json").read_text()):
-        print(f"| {s['stage']} | {s['verdict']} | {s['seconds']} | {s['text'].strip()} |")
 
 
 if __name__ == "__main__":
