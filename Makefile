@@ -297,9 +297,9 @@ bench-counts: cuda emulation ## count launches, bytes and products of the publis
 
 # BEFORE is another binary with kernels, which is measured first.
 .PHONY: bench-feed
-bench-feed: cuda emulation ## time the real job on an emulated GPU whose kernels only take time, and write docs/guides/cluster/cuda.md (BEFORE=binary)
+bench-feed: cuda emulation ## time the real job on an emulated GPU whose kernels only take time, and write docs/records/gpu-host.md (BEFORE=binary)
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) go test -tags cuda -vet=off -timeout 30m ./e2e -run '^$$' -bench Feed -benchtime 1x \
-		-feed-before '$(abspath $(BEFORE))' -feed-page $(CURDIR)/docs/guides/cluster/cuda.md
+		-feed-before '$(abspath $(BEFORE))' -feed-page $(CURDIR)/docs/records/gpu-host.md
 
 # go test does not notice changes of kernels, so its cache is off.
 test-cuda = $(GOTEST) -tags cuda -vet=off -count=1 -timeout 30m
