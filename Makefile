@@ -314,11 +314,13 @@ test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cu
 
 # The parts of test-cuda, after `make cuda emulation`.
 .PHONY: test-cuda-kernels test-cuda-clusters test-gpu-check
+ON_GPU := Golden|Ranker|Placements|Narrow|Resident|TestGPU
 test-cuda-kernels:
-	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements|Narrow|Resident|TestGPU' ./model ./worker/engine
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -skip TestPublishedStep ./device/cuda/... && $(test-cuda) -run '$(ON_GPU)' ./model
 
 test-cuda-clusters:
 	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e ./e2e/releases
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run TestPublishedStep ./device/cuda && $(test-cuda) -run '$(ON_GPU)' ./worker/engine
 
 test-gpu-check: gpu-check
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation

@@ -34,10 +34,10 @@ func AdviceOf(d Device) string {
 	return ""
 }
 
-// LateAdvisor is a device that may find out only while it computes that it cannot run at full speed.
+// LateAdvisor is a device that may find out only while it computes that it is slowed down.
 type LateAdvisor interface {
-	// ReportAdvice makes the device call report at most once, from any goroutine, when that happens.
-	// It replaces the function of an earlier call.
+	// ReportAdvice makes the device call report at most once, from any goroutine, when that
+	// happens. It replaces the function of an earlier call.
 	ReportAdvice(report func(advice string))
 }
 

@@ -28,8 +28,8 @@ want() {
   for stage in "${@:3}"; do
     grep -q "\"stage\": \"$stage\", \"verdict\": \"$1\"" "$name/summary.json" ||
       die "$name: want $1 for stage $stage: $(cat "$name/summary.json")"
-    grep -q "^| $stage | $1 |.*$2" "$name/figures.md" ||
-      die "$name: want $1 for stage $stage, with '$2': $(cat "$name/figures.md")"
+    grep -q "^| $stage | $1 |.*$2" "$name"/figures.* ||
+      die "$name: want $1 for stage $stage, with '$2': $(cat "$name"/figures.*)"
   done
 }
 
@@ -38,7 +38,7 @@ want pass '' device conformance repeat train step loss
 want pass 'through a kill with 3 workers on 3' job
 want pass 'ms on 1, .* ms on 3' timing
 want skip 'needs PyTorch' torch programs race
-grep -q '^| Ringleader | 1.00 | 1.00 |' good/figures.md || die "no figures: $(cat good/figures.md)"
+grep -q '^| Ringleader | 1.00 | 1.00 |' good/figures.* || die "no figures: $(cat good/figures.*)"
 [[ $(tail -n 1 good.out) == *'skipped: torch'* ]] || die "the last line hides a skipped stage: $(cat good.out)"
 
 check lost 1 fail=40 --only conformance,loss

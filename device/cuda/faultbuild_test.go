@@ -87,7 +87,8 @@ func buildFaults(t *testing.T, cache string) string {
 	if out, err := nvcc.CombinedOutput(); err != nil {
 		t.Fatalf("compile the faults: %v\n%s", err, out)
 	}
-	if err := os.Rename(nvcc.Dir, dir); err != nil && !os.IsExist(err) { // another run may have been faster
+	// Another run may have been faster.
+	if err := os.Rename(nvcc.Dir, dir); err != nil && !os.IsExist(err) {
 		t.Fatal(err)
 	}
 	return dir

@@ -30,7 +30,7 @@ func openScratchLane(t *testing.T, settings string) *comparison {
 	return &comparison{l: l.(*lane), memory: scratch{addr: addr}}
 }
 
-// TestScatterRowsBits is what allows scatter_rows to stay outside of the numerics class: its results
+// TestScatterRowsBits allows scatter_rows to stay outside of the numerics class: its results
 // equal those of scatter_add, and those of a plain loop.
 func TestScatterRowsBits(t *testing.T) {
 	c, rng := openScratchLane(t, "kernels=ptx,blocks=reversed"), rand.New(rand.NewPCG(1, 2))
@@ -44,8 +44,8 @@ func TestScatterRowsBits(t *testing.T) {
 	for _, s := range []struct{ table, rows, cols int }{{1025, 1, 1}, {1100, 256, 300}, {3000, 1300, 7}} {
 		want, src, index := draw(s.table*s.cols), draw(s.rows*s.cols), make([]int32, s.rows)
 		older, newer := device.Matrix(upload(c, want), s.table, s.cols), device.Matrix(upload(c, want), s.table, s.cols)
-		for i := range index {
-			index[i] = int32(s.table - 1 - int(float64(s.table)*math.Pow(rng.Float64(), 4))) // a few rows are popular
+		for i := range index { // a few rows are popular
+			index[i] = int32(s.table - 1 - int(float64(s.table)*math.Pow(rng.Float64(), 4)))
 			for col := range s.cols {
 				want[int(index[i])*s.cols+col] += src[i*s.cols+col]
 			}

@@ -48,7 +48,7 @@ func randomKernel(rng *rand.Rand) (words []string, want [ptxThreads]uint64) {
 	return strings.Fields(strings.TrimPrefix(kernelWith(body), ".version")), want
 }
 
-// TestRandomPTX checks that a kernel means the same however it is laid out and its numbers are written.
+// TestRandomPTX checks that a kernel means the same in any layout and any base of its numbers.
 func TestRandomPTX(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
