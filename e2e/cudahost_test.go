@@ -14,9 +14,11 @@ func TestCUDADeclinedProducts(t *testing.T) {
 	requireEmulation(t, "")
 	for setting, want := range map[string]int{"products=declined": 1, "": 0} {
 		t.Setenv("RINGLEADER_EMULATION", setting)
-		dir, r := runLocal(t, writeJob(t, 2), setFlags(cudaSettings, "--workers", "2")...)
-		if got := strings.Count(strings.Join(r.Notes, "\n"), "cuBLASLt declined"); got != want {
-			t.Errorf("with %q, the notes are %q: want %d about declined products", setting, r.Notes, want)
+		dir := t.TempDir()
+		stdout, stderr, err := runProgram(t, append([]string{"local", writeJob(t, 2)}, setFlags(cudaSettings, "--workers", "2", "--dir", dir)...)...)
+		noError(t, err)
+		if got := strings.Count(stdout+stderr, "note: cuBLASLt declined"); got != want {
+			t.Errorf("with %q, %d notes about declined products, want %d:\n%s", setting, got, want, stdout+stderr)
 		}
 		if log := readFile(t, filepath.Join(dir, "logs", "worker-1.log")); strings.Count(log, "declined matrix products") != want {
 			t.Errorf("with %q, want %d counts of declined products:\n%s", setting, want, log)
