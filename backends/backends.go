@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 
@@ -49,6 +50,8 @@ type Opener struct {
 	Impatient bool
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
+	// Warn gets the warnings of ListRun from calls that have no writer of their own. It may be nil.
+	Warn io.Writer
 	// Log gets what programs print. nil: standard error does.
 	Log   *slog.Logger
 	Debug *program.Debug // nil: programs have no terminal

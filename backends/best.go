@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -32,7 +33,11 @@ type Ranked struct {
 
 // ListBest is FindBest for all checkpoints that have a score. The best one comes first.
 func ListBest(ctx context.Context, store checkpoints.Store) (ranked []Ranked, notes []string, err error) {
-	found, err := checkpoints.List(ctx, store, "")
+	var warning strings.Builder
+	found, err := ListRun(ctx, store, "", &warning)
+	if warning.Len() > 0 {
+		notes = append(notes, strings.TrimSpace(strings.TrimPrefix(warning.String(), "ringleader: warning:")))
+	}
 	if err != nil {
 		return nil, nil, WithStoreCode(err)
 	}

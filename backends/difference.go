@@ -4,11 +4,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"reflect"
-	"strings"
 
-	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -19,38 +16,7 @@ func (o Opener) describeDifference(ctx context.Context, now job.What, c *Checkpo
 	if o.readJob(ctx, c) != nil {
 		return ""
 	}
-	fields := listDifferences("what", reflect.ValueOf(now.Decisive()), reflect.ValueOf(c.Job.What.Decisive()))
-	for i, field := range fields {
-		switch {
-		case field == "what.program.source":
-			fields[i] = "the text of " + filepath.Base(now.Program.File)
-		case field == "what.data_digest" && now.HasProgram():
-			fields[i] = "the program's examples or first parameters"
-		case field == "what.data_digest":
-			fields[i] = "the content of what.data"
-		}
-	}
-	if edited := nameEdited(now.Program, c.Job.What.Program); edited != "" {
-		fields = append(fields, edited)
-	}
-	if len(fields) == 0 {
-		return ""
-	}
-	return " (changed: " + strings.Join(fields, ", ") + ")"
-}
-
-// listDifferences returns the names in a job file of the fields in which two values differ.
-func listDifferences(name string, a, b reflect.Value) (fields []string) {
-	if a.Kind() != reflect.Struct {
-		if a.Equal(b) {
-			return nil
-		}
-		return []string{name}
-	}
-	for i := range a.NumField() {
-		fields = append(fields, listDifferences(name+"."+a.Type().Field(i).Tag.Get("yaml"), a.Field(i), b.Field(i))...)
-	}
-	return fields
+	return jobdiff.Describe(now, c.Job.What)
 }
 
 // compareProgram refuses to continue a program whose files or examples are not those of the
@@ -60,7 +26,7 @@ func (o Opener) compareProgram(ctx context.Context, now job.Program, c *Checkpoi
 	if now.File == "" || o.readJob(ctx, c) != nil {
 		return nil
 	}
-	if edited := nameEdited(now, c.Job.What.Program); edited != "" {
+	if edited := jobdiff.NameEdited(now, c.Job.What.Program); edited != "" {
 		return fmt.Errorf("it was trained with other code (changed: %s); want the same files, %s", edited, orFork)
 	}
 	if !program.SameData(now.DataSample, c.Job.What.Program.DataSample) {
@@ -81,14 +47,4 @@ func (o Opener) compareStream(ctx context.Context, now job.What, c *Checkpoint, 
 			"want no such change, --fork with what.epochs, or --start-from, which begins the stream anew", field)
 	}
 	return nil
-}
-
-// nameEdited names the first files in which two programs differ, or returns "".
-func nameEdited(a, b job.Program) string {
-	const named = 5
-	changed := project.ListChanged(a.Files, b.Files)
-	if len(changed) > named {
-		changed = append(changed[:named], fmt.Sprintf("%d more", len(changed)-named))
-	}
-	return printable.Escape(strings.Join(changed, ", "))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -30,22 +31,22 @@ func (o Opener) ProbeStore(ctx context.Context, storeURL string) error {
 // CheckOwner returns an error if the newest checkpoint of a store belongs to another job. Two
 // jobs in one store would look like one run. An empty store is accepted.
 func (o Opener) CheckOwner(ctx context.Context, storeURL string, digest ringleader.Digest) error {
-	return o.checkOwner(ctx, storeURL, digest, job.Program{})
+	return o.checkOwner(ctx, storeURL, digest, nil)
 }
 
 // CheckStore is CheckOwner for the store of a job. It also refuses checkpoints that the job's
 // program has made with other modules.
 func (o Opener) CheckStore(ctx context.Context, spec job.Spec) error {
-	return o.checkOwner(ctx, spec.How.Store, spec.What.Digest(), spec.What.Program)
+	return o.checkOwner(ctx, spec.How.Store, spec.What.Digest(), &spec.What)
 }
 
-func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringleader.Digest, program job.Program) error {
+func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringleader.Digest, what *job.What) error {
 	store, err := o.OpenStore(ctx, storeURL)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	found, err := checkpoints.List(ctx, store, "")
+	found, err := ListRun(ctx, store, "", nil)
 	if err != nil {
 		return WithStoreCode(err)
 	}
@@ -56,11 +57,16 @@ func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringlead
 		} else if err != nil {
 			return WithStoreCode(err)
 		}
+		c := &Checkpoint{Manifest: m, storeURL: storeURL, dir: f.Dir}
 		if m.Job != digest {
-			return refuseOwner(f.Dir, fmt.Sprintf("the job with digest %s, this job's is %s", m.Job, digest))
+			changed := ""
+			if what != nil {
+				changed = o.describeDifference(ctx, *what, c)
+			}
+			return refuseOwner(f.Dir, fmt.Sprintf("the job with digest %s, this job's is %s%s", m.Job, digest, changed))
 		}
-		if c := (&Checkpoint{Manifest: m, storeURL: storeURL, dir: f.Dir}); program.Files != "" && o.readJob(ctx, c) == nil {
-			if edited := nameEdited(program, c.Job.What.Program); edited != "" {
+		if what != nil && what.Program.Files != "" && o.readJob(ctx, c) == nil {
+			if edited := jobdiff.NameEdited(what.Program, c.Job.What.Program); edited != "" {
 				return refuseOwner(f.Dir, "a job with other code (changed: "+edited+")")
 			}
 		}

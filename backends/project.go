@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/pyenv"
 	"github.com/ringleader-dev/ringleader/job"
@@ -36,23 +35,9 @@ func (o Opener) pinProject(ctx context.Context, spec *job.Spec) error {
 // readEarlierJob returns "what" of a run. It is empty if the run cannot be read, which
 // FindResume reports.
 func (o Opener) readEarlierJob(ctx context.Context, run string) job.What {
-	store, dir, err := o.OpenRun(ctx, run)
+	c, err := o.PeekCheckpoint(ctx, run)
 	if err != nil {
 		return job.What{}
-	}
-	defer store.Close()
-	c := &Checkpoint{storeURL: store.URL()}
-	read := func(dir string) (err error) {
-		c.dir = dir
-		if c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, dir); err == nil {
-			err = o.readJob(ctx, c)
-		}
-		return err
-	}
-	if dir != "" {
-		_ = read(dir)
-	} else {
-		_, _ = checkpoints.ReadNewest(ctx, store, "", read)
 	}
 	return c.Job.What
 }

@@ -141,6 +141,9 @@ func (o Opener) FindEarlier(ctx context.Context, spec job.Spec, resumed Resume) 
 	}
 	defer store.Close()
 	found, err := checkpoints.List(ctx, store, "")
+	if _, isOwn := locateInStore(resumed.URL, spec.How.Store); err == nil && isOwn {
+		found, err = checkpoints.SelectRun(ctx, store, found, path.Base(resumed.URL))
+	}
 	if err != nil {
 		return nil
 	}

@@ -1,16 +1,10 @@
 package backends
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -24,61 +18,6 @@ const (
 	RunJob   = "job.json" // the job in canonical form
 )
 
-// OpenRun opens the store of a run, or of a single checkpoint. runURL is the directory of a local
-// run, the URL of a run's store, or the URL of a checkpoint. dir is the checkpoint's directory in
-// the store, and empty for a run.
-func (o Opener) OpenRun(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
-	runURL = strings.TrimRight(runURL, "/")
-	if parent, name := splitURL(runURL); checkpoints.IsDir(name) {
-		// A run's directory has its checkpoints in a store. Other folders may have them directly.
-		if path, err := LocalPath(runURL); err == nil && IsLocal(runURL) && !o.isRelayed(runURL) {
-			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-				found, _ := storeOfRun(parent)
-				parent = cmp.Or(found, parent)
-			}
-		}
-		store, err = o.OpenStore(ctx, parent)
-		return store, name, err
-	}
-	if IsLocal(runURL) && !o.isRelayed(runURL) {
-		if runURL, err = storeOfRun(runURL); err != nil {
-			return nil, "", err
-		}
-	}
-	store, err = o.OpenStore(ctx, runURL)
-	return store, "", err
-}
-
-// storeOfRun finds the store of a local directory: the directory itself, its folder RunStore, or
-// the how.store of the job in RunJob.
-func storeOfRun(runURL string) (string, error) {
-	dir, err := LocalPath(runURL)
-	if err != nil {
-		return "", err
-	}
-	if s, err := os.Stat(filepath.Join(dir, RunStore)); err == nil && s.IsDir() {
-		return filepath.Join(dir, RunStore), nil
-	}
-	if _, err := os.Stat(dir); err != nil {
-		return "", exitcode.With(exitcode.Input, fmt.Errorf("run %s: %w", runURL, err))
-	}
-	if _, err := os.Stat(filepath.Join(dir, checkpoints.ManifestName)); err == nil {
-		return dir, nil // a renamed checkpoint, which has a RunJob too
-	}
-	text, err := os.ReadFile(filepath.Join(dir, RunJob))
-	if errors.Is(err, fs.ErrNotExist) {
-		return dir, nil
-	}
-	var spec job.Spec
-	if err == nil {
-		spec, err = job.FromCanonical(bytes.TrimSpace(text))
-	}
-	if err != nil {
-		return "", exitcode.With(exitcode.Input, fmt.Errorf("run %s: its %s: %w", runURL, RunJob, err))
-	}
-	return spec.How.Store, nil
-}
-
 // Checkpoint is a loaded checkpoint.
 type Checkpoint struct {
 	State    *checkpoints.State // nil from VerifyCheckpoint
@@ -87,7 +26,7 @@ type Checkpoint struct {
 	RunURL   string   // of the call that loaded the checkpoint
 	Job      job.Spec // only from LoadCheckpointWithJob
 
-	storeURL, dir string // where it was read; a renamed copy is not at URL
+	storeURL, dir string // where it was read
 }
 
 // LoadCheckpoint loads one checkpoint, or the newest good checkpoint of a run. Newer, damaged
@@ -102,40 +41,16 @@ func (o Opener) VerifyCheckpoint(ctx context.Context, runURL string, warn io.Wri
 }
 
 func (o Opener) readCheckpoint(ctx context.Context, runURL string, warn io.Writer, keep bool) (*Checkpoint, error) {
-	store, dir, err := o.OpenRun(ctx, runURL)
-	if err != nil {
-		return nil, err
-	}
-	defer store.Close()
-	c := &Checkpoint{RunURL: runURL, storeURL: store.URL()}
-	read := func(dir string) (err error) {
-		c.dir = dir
+	return o.readNamed(ctx, runURL, warn, func(store checkpoints.Store, c *Checkpoint) (err error) {
 		if keep {
-			c.State, c.Manifest, err = checkpoints.Load(ctx, store, dir)
-		} else if problems := checkpoints.Verify(ctx, store, dir); len(problems) > 0 {
+			c.State, c.Manifest, err = checkpoints.Load(ctx, store, c.dir)
+		} else if problems := checkpoints.Verify(ctx, store, c.dir); len(problems) > 0 {
 			err = fmt.Errorf("load checkpoint: %w", problems[0])
 		} else {
-			c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, dir)
+			c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, c.dir)
 		}
 		return err
-	}
-	var skipped []error
-	if dir != "" {
-		err = read(dir)
-	} else {
-		skipped, err = checkpoints.ReadNewest(ctx, store, "", read)
-	}
-	for _, s := range skipped {
-		fmt.Fprintf(warn, "ringleader: skipped checkpoint: %v\n", s)
-	}
-	if err != nil && dir == "" {
-		err = fmt.Errorf("run %s: %w", runURL, err)
-	}
-	if err != nil {
-		return nil, WithStoreCode(err)
-	}
-	c.URL = JoinURL(store.URL(), cmp.Or(dir, c.Manifest.Dir()))
-	return c, nil
+	})
 }
 
 // LoadCheckpointWithJob also reads the job that the checkpoint stores.

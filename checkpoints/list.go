@@ -86,6 +86,11 @@ func ReadNewest(ctx context.Context, store Store, dir string, read func(dir stri
 	if err != nil {
 		return nil, err
 	}
+	return ReadFirst(candidates, read)
+}
+
+// ReadFirst is like ReadNewest, but tries the given checkpoints in their order.
+func ReadFirst(candidates []Found, read func(dir string) error) (skipped []error, err error) {
 	for _, f := range candidates {
 		err := read(f.Dir)
 		if !IsDamage(err) {
@@ -188,7 +193,7 @@ func listFiles(ctx context.Context, store Store, dir string) ([]Info, error) {
 	for _, f := range m.Files {
 		objects = append(objects, Info{Name: joinPath(dir, f.Name)})
 	}
-	return append(objects, Info{Name: joinPath(dir, ConstantsName)}), nil
+	return append(objects, Info{Name: joinPath(dir, ConstantsName)}, Info{Name: joinPath(dir, OriginName)}), nil
 }
 
 // IsDir reports whether the last element of a path is the name of a checkpoint's directory.
@@ -199,6 +204,6 @@ var partName = regexp.MustCompile(`^(model|optimizer)-\d{5,}-of-\d{5,}\.safetens
 
 // IsFile reports whether a path is that of a checkpoint's own file in a checkpoint's directory.
 func IsFile(name string) bool {
-	fixed := []string{ManifestName, IndexName, JobName, TreeName, PositionsName, ValidationsName, OutlineName, ConstantsName}
+	fixed := []string{ManifestName, IndexName, JobName, TreeName, PositionsName, ValidationsName, OutlineName, OriginName, ConstantsName}
 	return IsDir(path.Dir(name)) && (slices.Contains(fixed, path.Base(name)) || partName.MatchString(path.Base(name)))
 }

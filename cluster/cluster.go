@@ -284,12 +284,15 @@ func (c *Cluster) Stop() error {
 	if c.Client != nil {
 		err = c.Client.Close()
 	}
-	for _, group := range [][]*Process{c.Workers, c.Coordinators} {
-		var all sync.WaitGroup
-		for _, p := range group {
-			all.Go(p.stop)
-		}
-		all.Wait()
-	}
+	stopProcesses(c.Workers)
+	stopProcesses(c.Coordinators)
 	return errors.Join(err, os.RemoveAll(c.config.Dir))
+}
+
+func stopProcesses(group []*Process) {
+	var all sync.WaitGroup
+	for _, p := range group {
+		all.Go(p.stop)
+	}
+	all.Wait()
 }

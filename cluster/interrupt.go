@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -49,7 +50,13 @@ func (p *Plan) addLastCheckpoint(ctx context.Context, report *Report, cause erro
 		defer store.Close()
 		found, err = checkpoints.List(ctx, store, "")
 	}
-	newest := slices.IndexFunc(found, func(f checkpoints.Found) bool { return f.Committed })
+	newest := slices.IndexFunc(found, func(f checkpoints.Found) bool {
+		if !f.Committed || path.Base(f.Dir) != f.Dir {
+			return false
+		}
+		origin, _ := checkpoints.ReadOrigin(ctx, store, f.Dir) // the store may also have other runs
+		return origin.RunNumber() == p.start.Origin.RunNumber()
+	})
 	switch {
 	case err != nil:
 		err = fmt.Errorf("%w; list checkpoints in %s: %w", cause, p.Job.How.Store, err)

@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -25,10 +27,12 @@ type Options struct {
 	OwnsDir      bool     // Dir may have files: the caller has checked them
 	Coordinators int
 	Workers      int
-	Lanes        int    // of each worker; 0: the default
-	Joiners      int    // workers that a Hook may start later
-	Resume       string // run or checkpoint to continue from; empty: none
-	Fork         bool   // allow a checkpoint of another job
+	Lanes        int            // of each worker; 0: the default
+	Joiners      int            // workers that a Hook may start later
+	Resume       string         // run or checkpoint to continue from; empty: none
+	Fork         bool           // allow a checkpoint of another job
+	Names        job.StartNames // of Resume and what.start.from, and --from-scratch
+	Missing      error          // see backends.StartRequest
 	// Program describes the program that was opened for Job, if any. It has the parts of a stream.
 	Program *program.Description
 
@@ -41,7 +45,9 @@ type Options struct {
 	RingClear     bool          // see Config
 	Environment   []string      // see Config
 
-	earlier ringleader.Digest // of the job that ContinueRun has found in Dir; 0: none
+	attempt  *backends.Attempt // of the same command in Dir; nil: none
+	start    backends.Start
+	hasStart bool // OpenJob has chosen start
 }
 
 // Plan is a run that NewPlan has checked before any process starts.
@@ -72,15 +78,39 @@ func NewPlan(ctx context.Context, opener backends.Opener, o Options, show *progr
 		return nil, err
 	}
 	o.Dir = dir
-	if now := o.Job.What.Digest(); o.earlier != 0 && o.earlier != now {
-		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: not empty: its run has the job digest %s, and this job %s; "+
-			"allowed: an empty or new directory, or the same job", dir, o.earlier, now))
-	}
-	resumed, err := opener.FindResume(ctx, o.Job, o.Resume, o.Fork, noteWriter{show})
-	if err != nil {
+	if err := o.dropClusterFields(); err != nil {
 		return nil, err
 	}
-	return &Plan{Options: o, Resumed: resumed, Opener: opener, Show: show}, nil
+	if !o.hasStart {
+		if o.start, err = opener.ChooseStart(ctx, o.Job, o.requestStart(ctx, opener), noteWriter{show}); err != nil {
+			return nil, err
+		}
+	}
+	o.Notes = slices.Concat(o.start.Notes, o.start.Warnings, o.Notes)
+	return &Plan{Options: o, Resumed: o.start.Resume, Opener: opener, Show: show}, nil
+}
+
+// dropClusterFields removes from the job what only a shared cluster can provide, and names its
+// store.
+func (o *Options) dropClusterFields() error {
+	var none job.How
+	how, dropped := &o.Job.How, []string{}
+	if how.Queue != "" {
+		how.Queue, dropped = "", append(dropped, "how.queue")
+	}
+	if how.Where != none.Where {
+		how.Where, dropped = none.Where, append(dropped, "how.where")
+	}
+	if strings.Contains(how.Store, job.StoreID) || strings.Contains(how.Store, "{key}") {
+		how.Store, dropped = "", append(dropped, "a how.store with {id} or {key} (the checkpoints go to --dir)")
+	}
+	if len(dropped) > 0 {
+		o.Notes = append(slices.Clip(o.Notes), "a local run ignores "+strings.Join(dropped, " and "))
+	}
+	if err := o.Job.NameStore("", ""); err != nil {
+		return exitcode.With(exitcode.Input, fmt.Errorf("%w; an empty how.store is the directory of the run", err))
+	}
+	return nil
 }
 
 // noteWriter writes notes to a display.
@@ -98,16 +128,22 @@ func (p *Plan) claimDir() error {
 	if err := atomicfile.MkdirAll(p.Dir, 0o777); err != nil {
 		return exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}
-	entries, err := os.ReadDir(p.Dir)
+	return p.checkDir(p.Resumed.Forked)
+}
+
+func (o *Options) checkDir(isFork bool) error {
+	entries, err := ListFiles(o.Dir)
 	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
 	case err != nil:
 		err = fmt.Errorf("--dir: %w", err)
-	case len(entries) == 0 || p.OwnsDir:
-	case !containsRun(p.Dir, p.Resume):
+	case len(entries) == 0 || o.OwnsDir:
+	case !containsRun(o.Dir, o.Resume):
 		err = fmt.Errorf("--dir %s: not empty; allowed: an empty or new directory, that of the same command, or the directory that --resume names",
-			p.Dir)
-	case p.Resumed.Forked:
-		err = fmt.Errorf("--dir %s: has the checkpoints of another job or of an earlier version; allowed: an empty or new directory", p.Dir)
+			o.Dir)
+	case isFork:
+		err = fmt.Errorf("--dir %s: has the checkpoints of another job or of an earlier version; allowed: an empty or new directory", o.Dir)
 	}
 	return exitcode.With(exitcode.Input, err)
 }
@@ -126,9 +162,6 @@ func (p *Plan) prepareStore(ctx context.Context) error {
 	if how.Store == "" {
 		how.Store = filepath.Join(p.Dir, backends.RunStore)
 		return nil
-	}
-	if err := p.Job.NameStore("", ""); err != nil {
-		return exitcode.With(exitcode.Input, fmt.Errorf("%w; an empty how.store is the directory of the run", err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(how.Deadlines.Store))
 	defer cancel()

@@ -1,97 +1,142 @@
 package cluster
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// A scheduler repeats one command until it succeeds. So a run continues in a directory in which the
-// same command has run before, whenever that was killed.
+// Package backends decides from the store where a job starts. The directory of a local run only
+// records which command it belongs to, so that the files of two runs are never mixed.
+const (
+	originFile = ".origin" // the command's --resume and --fork; absent without them
+	runFile    = ".run"    // checkpoints.Origin.Run; absent before version 0.9
+)
 
-// originFile has what describeOrigin returned when the run began, unless that was empty.
-const originFile = ".origin"
-
-// describeOrigin says where the first state of a run comes from. The job's digest does not.
-func (o *Options) describeOrigin() string {
-	if o.Resume == "" {
+func describeOrigin(resume string, fork bool) string {
+	if resume == "" {
 		return ""
 	}
-	return fmt.Sprintf("--resume %s --fork=%t\n", o.Resume, o.Fork)
+	return fmt.Sprintf("--resume %s --fork=%t\n", resume, fork)
 }
 
-// recordOrigin writes originFile into a directory that has no run yet.
-func (p *Plan) recordOrigin() error {
-	path := filepath.Join(p.Dir, originFile)
-	if _, err := os.Stat(filepath.Join(p.Dir, backends.RunJob)); err == nil {
-		return nil
-	} else if p.Resume == "" {
-		return os.RemoveAll(path)
-	}
-	return atomicfile.WriteFile(path, []byte(p.describeOrigin()), 0o666)
-}
-
-// ContinueRun changes the options if they repeat those of the run in Dir: Resume then names that
-// run, if it has a checkpoint. The caller loads Job afterwards, and NewPlan refuses another one.
-func (o *Options) ContinueRun(ctx context.Context, opener backends.Opener) error {
-	text, err := os.ReadFile(filepath.Join(o.Dir, backends.RunJob))
-	if err != nil {
-		o.OwnsDir = o.OwnsDir || wasKilledAtStart(ctx, opener, o.Dir)
-		return nil // claimDir says what is wrong with any other directory
-	}
-	before, err := job.FromCanonical(bytes.TrimSpace(text))
-	// The directory of a checkpoint has a job too.
-	_, errManifest := os.Stat(filepath.Join(o.Dir, checkpoints.ManifestName))
-	origin, _ := os.ReadFile(filepath.Join(o.Dir, originFile))
-	namesItself := len(origin) == 0 && containsRun(o.Dir, o.Resume) && containsRun(o.Resume, o.Dir)
-	if err != nil || errManifest == nil || string(origin) != o.describeOrigin() && !namesItself {
-		return nil
-	}
-	store := filepath.Join(o.Dir, backends.RunStore) // the directory may have moved
-	if _, err := os.Stat(store); err != nil {
-		store = before.How.Store
-	}
-	switch has, err := opener.HasCheckpoint(ctx, store); {
-	case err != nil:
-		return backends.WithStoreCode(fmt.Errorf("--dir %s: look for the checkpoints of its run: %w", o.Dir, err))
-	case has && namesItself:
-		return nil
-	case has:
-		o.Resume, o.Fork = o.Dir, false
-		o.Notes = append(o.Notes, fmt.Sprintf("%s has a run of this job, which continues from its newest checkpoint", o.Dir))
+// recordAttempt writes what readAttempt reads, except for the job.
+func (p *Plan) recordAttempt() (err error) {
+	switch path := filepath.Join(p.Dir, originFile); {
+	case p.attempt != nil || containsRun(p.Dir, p.Resume):
+	case p.Resume == "":
+		err = os.RemoveAll(path)
 	default:
-		if o.OwnsDir = true; namesItself {
-			o.Resume, o.Fork = "", false
-		}
-		o.Notes = append(o.Notes, fmt.Sprintf("the run in %s has no checkpoint, and begins again", o.Dir))
+		err = atomicfile.WriteFile(path, []byte(describeOrigin(cmp.Or(p.Names.ResumeName, p.Resume), p.Fork)), 0o666)
 	}
-	o.earlier = before.What.Digest()
-	return nil
+	return cmp.Or(err, atomicfile.WriteFile(filepath.Join(p.Dir, runFile), fmt.Appendln(nil, p.start.Origin.RunNumber()), 0o666))
 }
 
-// wasKilledAtStart tells whether a directory has only what a run writes before its job.
-func wasKilledAtStart(ctx context.Context, opener backends.Opener, dir string) bool {
-	entries, _ := os.ReadDir(dir)
-	isLocked := false
+// readAttempt returns the run in Dir if it began with the same --resume and --fork, or nil.
+func (o *Options) readAttempt() *backends.Attempt {
+	read := func(name string) string {
+		// ClaimDir refuses a directory with other files.
+		text, _ := os.ReadFile(filepath.Join(o.Dir, name))
+		return string(text)
+	}
+	before, err := job.FromCanonical([]byte(strings.TrimSpace(read(backends.RunJob))))
+	spellings := []string{describeOrigin(o.Resume, o.Fork), describeOrigin(cmp.Or(o.Names.ResumeName, o.Resume), o.Fork)}
+	// The directory of a checkpoint has a job too.
+	if err != nil || read(checkpoints.ManifestName) != "" || !slices.Contains(spellings, read(originFile)) {
+		return nil
+	}
+	run, _ := strconv.Atoi(strings.TrimSpace(read(runFile)))
+	a := &backends.Attempt{Dir: o.Dir, What: before.What, Store: filepath.Join(o.Dir, backends.RunStore), Run: max(run, checkpoints.FirstRun)}
+	if _, err := os.Stat(a.Store); err != nil { // else the directory may have moved
+		a.Store = before.How.Store
+	}
+	return a
+}
+
+// requestStart describes the options to package backends.
+func (o *Options) requestStart(ctx context.Context, opener backends.Opener) backends.StartRequest {
+	store := cmp.Or(o.Job.How.Store, filepath.Join(o.Dir, backends.RunStore))
+	r := backends.StartRequest{StartNames: o.Names, Store: store, Resume: o.Resume, Fork: o.Fork, Attempt: o.attempt, Missing: o.Missing}
+	if !containsRun(o.Dir, o.Resume) || !containsRun(o.Resume, o.Dir) {
+		return r
+	}
+	if isUnused(ctx, opener, o.Dir) { // the directory stands for its store also on a new disk
+		r.Resume, r.ResumeName = store, o.Resume
+	}
+	has, err := opener.HasCheckpoint(ctx, store)
+	if origin, _ := os.ReadFile(filepath.Join(o.Dir, originFile)); err == nil && !has && len(origin) > 0 {
+		r.Store = "" // the run did not begin at step 0, and must not do so now
+	} else if err == nil && !has {
+		r.Fork = false
+	}
+	return r
+}
+
+// OpenJob completes Job, which is as it was read from its file, and decides where it starts. It
+// sets Program, and adds to Notes. See backends.Opener.OpenAtStart.
+func (o *Options) OpenJob(ctx context.Context, opener backends.Opener, show *progress.Display) error {
+	if !o.OwnsDir {
+		o.attempt = o.readAttempt()
+		o.OwnsDir = o.attempt != nil || isUnused(ctx, opener, o.Dir)
+	}
+	if err := o.dropClusterFields(); err != nil {
+		return err
+	}
+	m, start, err := opener.OpenAtStart(ctx, &o.Job, o.requestStart(ctx, opener), noteWriter{show})
+	if m != nil {
+		o.Program, o.Notes = backends.DescribeProgram(m), append(o.Notes, m.Notes()...)
+	}
+	o.start, o.hasStart = start, err == nil && o.Job.What.DataDigest != ""
+	return cmp.Or(err, o.checkDir(start.Forked))
+}
+
+// ContinueRun is for callers that open Job themselves, and not with OpenJob. If the options repeat
+// those of the run in Dir, Resume then names that run, provided that it has a checkpoint. The
+// caller loads Job afterwards, and NewPlan refuses another one.
+func (o *Options) ContinueRun(ctx context.Context, opener backends.Opener) error {
+	o.attempt = o.readAttempt()
+	if o.OwnsDir = o.OwnsDir || o.attempt != nil || isUnused(ctx, opener, o.Dir); o.attempt == nil {
+		return nil
+	}
+	has, err := opener.HasCheckpoint(ctx, o.attempt.Store)
+	if has {
+		o.Resume, o.Fork = o.Dir, false
+	}
+	return backends.WithStoreCode(err)
+}
+
+// isUnused tells whether a directory has at most what a run writes before its job.
+func isUnused(ctx context.Context, opener backends.Opener, dir string) bool {
+	names, _ := ListFiles(dir)
+	isEarly := func(name string) bool {
+		if name == backends.RunStore {
+			has, err := opener.HasCheckpoint(ctx, filepath.Join(dir, name))
+			return !has && err == nil
+		}
+		return name == lockFile || name == originFile || name == runFile
+	}
+	return len(names) == 0 || slices.Contains(names, lockFile) && len(slices.DeleteFunc(names, isEarly)) == 0
+}
+
+// ListFiles returns the names that keep a directory from counting as empty. A new volume has
+// lost+found, and a killed process may leave temporary files.
+func ListFiles(dir string) (names []string, _ error) {
+	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		switch name := e.Name(); {
-		case name == lockFile:
-			isLocked = true
-		case name == backends.RunStore:
-			if has, err := opener.HasCheckpoint(ctx, filepath.Join(dir, name)); has || err != nil {
-				return false
-			}
-		case name != originFile && !strings.HasPrefix(name, atomicfile.TempPrefix):
-			return false
+		if !(e.Name() == "lost+found" && e.IsDir()) && !strings.HasPrefix(e.Name(), atomicfile.TempPrefix) {
+			names = append(names, e.Name())
 		}
 	}
-	return isLocked
+	return names, err
 }

@@ -41,6 +41,8 @@ type Report struct {
 	Addresses []string        `json:"-"` // of the coordinators
 	Killed    []string        `json:"-"` // processes that did not end when they were told to
 
+	recalled    bool            // FinalLoss is that of an earlier command
+	lacksLoss   bool            // the run made no step, and found no record of the last one
 	noun        string          // of UsersPerS; empty means "users"
 	curves      []curves.Series // of a program, from its store
 	workerNotes int             // the last of Notes, which Print leaves to the progress
@@ -142,7 +144,7 @@ func (r *Report) Print(w io.Writer) error {
 	if len(r.Passes) > 0 {
 		fmt.Fprintf(w, "passes        %s\n", backends.FormatPasses(r.Passes))
 	}
-	if len(r.Trace) > 0 { // a job that had already ended has no loss here
+	if len(r.Trace) > 0 || r.recalled {
 		fmt.Fprintf(w, "final loss    %.6f\n", r.FinalLoss)
 	}
 	for _, e := range slices.Backward(r.job.GetEvents()) {

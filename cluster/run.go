@@ -48,11 +48,11 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		return r.report, err
 	}
 	defer release()
-	for _, note := range p.Notes {
-		p.Show.Note(history.NotePrefix + note)
-	}
 	if err := p.prepareStore(ctx); err != nil {
 		return r.report, err
+	}
+	for _, note := range p.Notes {
+		p.Show.Note(history.NotePrefix + note)
 	}
 	if err := p.Opener.StoreParts(ctx, p.Job, p.Program); err != nil {
 		return r.report, err
@@ -61,8 +61,11 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	if err != nil {
 		return r.report, err
 	}
-	submission.Key, submission.Local, submission.Fork = "local", true, p.Fork
-	if err := p.recordOrigin(); err != nil {
+	submission.Key, submission.Local, submission.Fork = "local", true, p.Fork && !p.start.Continues
+	if submission.Start, err = describeStart(p.start); err != nil {
+		return r.report, err
+	}
+	if err := p.recordAttempt(); err != nil {
 		return r.report, err
 	}
 	text := slices.Concat(submission.Spec, []byte("\n"))
@@ -138,7 +141,12 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	}
 	err = r.runJob(ctx, submission)
 	r.report.Addresses = r.cluster.Addresses
-	r.summarizeJob()
+	seconds := time.Since(r.submitted).Seconds()
+	r.stopWorkers()
+	if r.summarizeJob(); err == nil {
+		r.report.Seconds = roundTo(seconds, 1e3) // without the time that the workers took to end
+		r.recallLoss(ctx)
+	}
 	var hookErr error
 	if r.hook != nil {
 		hookErr = r.hook.FinishRun(r.report, err == nil)
@@ -147,7 +155,7 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	switch { // workers may store a checkpoint while they stop
 	case errors.Is(err, errInterrupted):
 		err = p.explainInterruption(ctx, r.report)
-	case errors.Is(err, errKeepsDying):
+	case errors.Is(err, errKeepsDying), errors.Is(err, errPaused):
 		err = p.addLastCheckpoint(ctx, r.report, err)
 	}
 	for _, p := range slices.Concat(r.cluster.Workers, r.cluster.Coordinators) {
@@ -218,6 +226,9 @@ func (r *run) followJob(ctx context.Context) error {
 			if r.job.State == rpcpb.JobState_JOB_STATE_SUCCEEDED {
 				return nil
 			}
+			if r.job.State == rpcpb.JobState_JOB_STATE_PAUSED && r.job.ReasonDetail.GetCause() == history.CauseTimeLimit {
+				return fmt.Errorf("%s; %w", r.job.Reason, errPaused)
+			}
 			if cannotSucceed(r.job) {
 				return fmt.Errorf("job %s: %s", r.job.Id, r.job.Reason)
 			}
@@ -232,6 +243,9 @@ func (r *run) followJob(ctx context.Context) error {
 		}
 	}
 }
+
+// errPaused ends a run at its how.time_limit, since no one is there to resume the job.
+var errPaused = errors.New("the same command continues the run")
 
 // cannotSucceed reports whether a job has failed, or waits for workers of other machines, which a
 // local run does not have: no worker of this machine could make the first step.
@@ -265,11 +279,7 @@ func (r *run) handleMessage(ctx context.Context, m Message) error {
 			return err
 		}
 	}
-	if m.Name == "step" && m.Step > r.report.Steps {
-		r.report.addStep(m.At.Sub(r.submitted), m.Event)
-		r.losses.AddRow(runs.LossRow{Step: m.Step, Loss: m.Loss, Users: m.Users, Uncounted: m.Uncounted,
-			LearningRate: m.LearningRate, GradientNorm: m.GradientNorm,
-			UsersPerS: float64(m.Users) / max(m.Seconds, 1e-9)})
+	if r.recordStep(m) {
 		r.shown.Step, r.shown.Loss = m.Step, m.Loss
 		r.show.Update(r.shown)
 	}

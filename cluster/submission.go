@@ -35,3 +35,12 @@ func NewSubmission(
 	}
 	return r, nil
 }
+
+// describeStart tells the coordinators what this machine has found in the job's store.
+func describeStart(start backends.Start) (r *rpcpb.StartRequest, err error) {
+	r = &rpcpb.StartRequest{Continues: start.Continues}
+	if start.Origin != nil {
+		r.Origin, err = start.Origin.Encode()
+	}
+	return r, err
+}

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
@@ -88,7 +87,7 @@ const maxChecks = 4
 // checks of all jobs come first, since opening a program takes seconds.
 func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJob) error {
 	for _, j := range jobs {
-		if err := j.readFile(file); err != nil {
+		if err := j.readFile(ctx, s, file); err != nil {
 			return j.blame(err)
 		}
 	}
@@ -135,8 +134,8 @@ func (j *SweepJob) askLeader(ctx context.Context, cl *client.Client) error {
 }
 
 // readFile checks the fields of a job, and gives it a store of its own below how.store.
-func (j *SweepJob) readFile(file string) error {
-	spec, _, err := backends.ReadJob(file, j.set)
+func (j *SweepJob) readFile(ctx context.Context, s *Submitter, file string) error {
+	spec, _, err := s.readJob(ctx, file, j.set)
 	if err != nil {
 		return err
 	}

@@ -8,11 +8,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
@@ -34,6 +38,9 @@ type Submitter struct {
 	Resume string            // path or URL of the run or checkpoint to continue from; empty: none
 	JobsOf map[string]string // by URL: the id of the job whose checkpoint stands for that run
 
+	Names   job.StartNames // of Resume and what.start.from, and --from-scratch
+	Missing error          // see backends.StartRequest
+
 	Fork         bool // Resume may be of a job with another "what"
 	Retry        bool // continue a job with the same key if it has failed or was cancelled
 	OpenOnWorker bool // do not open the job on this machine
@@ -50,7 +57,7 @@ type Submitted struct {
 }
 
 // Submit submits a job file under a key, which may be empty. A worker opens the job if this machine
-// cannot: AwaitOpening returns its answer.
+// cannot: AwaitOpening returns its answer. An empty file stands for the job that Resume has stored.
 func (s *Submitter) Submit(ctx context.Context, file, key string) (*Submitted, error) {
 	prepared, err := s.prepareJob(ctx, file, s.Set, key)
 	if err != nil {
@@ -62,26 +69,34 @@ func (s *Submitter) Submit(ctx context.Context, file, key string) (*Submitted, e
 // preparedJob is a job that is ready to be submitted.
 type preparedJob struct {
 	*rpcpb.SubmitJobRequest
-	onWorker bool             // this machine has not opened it
-	project  *project.Project // may be nil
+	onWorker   bool             // this machine has not opened it
+	project    *project.Project // may be nil
+	namesStore bool             // its store may have an earlier attempt
 }
 
 // prepareJob checks a job as far as this machine can, and submits nothing.
 func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, key string) (*preparedJob, error) {
-	spec, notes, err := backends.ReadJob(file, set)
+	spec, notes, err := s.readJob(ctx, file, set)
 	if err != nil {
 		return nil, err
 	}
 	s.printNotes(notes)
 	if err := spec.NameStore(key, job.StoreID); err != nil {
-		return nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", file, err))
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("%s: %w", NameJobFile(file), err))
 	}
 	program := &spec.What.Program
 	var files *project.Project
 	if program.Project != "" {
 		if files, err = s.sendProject(ctx, program); err != nil {
-			return nil, fmt.Errorf("job file %s: %w", file, err)
+			return nil, fmt.Errorf("%s: %w", NameJobFile(file), err)
 		}
+	} else if file == "" && program.Archive != "" {
+		if err := s.adoptProject(ctx, program); err != nil {
+			return nil, err
+		}
+	}
+	if s.Missing != nil && !s.mayContinue(ctx, spec) {
+		return nil, s.Missing
 	}
 	if err := s.chooseSources(ctx, key, s.Resume, spec.What.Start.From); err != nil {
 		return nil, err
@@ -95,14 +110,22 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 		}
 	}
 	if onWorker {
-		request, err = s.leaveToWorker(spec)
+		request, err = s.leaveToWorker(ctx, spec)
 	}
 	if err != nil {
 		return nil, err
 	}
-	request.Key, request.Retry, request.Reopen, request.Fork = key, s.Retry, true, s.Fork && s.Resume != ""
+	start, names := cmp.Or(request.Start, &rpcpb.StartRequest{}), s.nameStart(spec, key)
+	start.ResumeName, start.StartName, start.FromScratch, request.Start = names.ResumeName, names.StartName, names.FromScratch, start
+	request.Key, request.Retry, request.Reopen, request.Fork = key, s.Retry, true, s.Fork && s.Resume != "" && !start.Continues
 	request.Sources = s.listSources(s.Resume, spec.What.Start.From)
-	return &preparedJob{request, onWorker, files}, nil
+	return &preparedJob{request, onWorker, files, IsNamed(spec.How.Store) && !s.resumesOwnStore(spec)}, nil
+}
+
+func (s *Submitter) nameStart(spec job.Spec, key string) job.StartNames {
+	n := s.Names
+	n.ResumeName, n.StartName, n.Key = cmp.Or(n.ResumeName, s.Resume), cmp.Or(n.StartName, spec.What.Start.From), key
+	return n
 }
 
 func (s *Submitter) printNotes(notes []string) {
@@ -126,6 +149,11 @@ func (s *Submitter) sendJob(ctx context.Context, request *preparedJob) (*Submitt
 	if err != nil {
 		return nil, exitcode.WithStatus(err)
 	}
+	if request.namesStore && j.Progress == nil && len(j.Checkpoints) == 0 {
+		if info, err := cl.Cluster(ctx); err == nil && info.LogVersion < state.StartsVersion && !request.Start.Continues {
+			fmt.Fprintln(s.Warn, history.StartsBlindly("the leader").Text)
+		}
+	}
 	// A job that no worker could open before is opened again, also if this machine has opened it.
 	return &Submitted{j, isUnopened(j) && (request.onWorker || !request.Unpinned), request.project}, nil
 }
@@ -145,28 +173,40 @@ func markOutOfReach(err error) error {
 // openHere checks the job, its data, its store and the checkpoint to resume from on this machine.
 func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
 	start, resume := s.sourceOf(spec.What.Start.From), s.sourceOf(s.Resume)
+	r := backends.StartRequest{StartNames: s.nameStart(spec, key), Resume: cmp.Or(resume.checkpoint, s.Resume), Fork: s.Fork, Missing: s.Missing}
+	// A worker chooses the start. This machine needs an earlier attempt only to open the job
+	// without its sources.
+	if IsNamed(spec.How.Store) && (r.Resume != "" || start.run != "" || spec.What.Program.Stream) {
+		r.Store = spec.How.Store
+	}
 	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
-	resuming, unopened := s.Opener, spec
-	resuming.Resumed, resuming.Forks = cmp.Or(resume.checkpoint, s.Resume), s.Fork
-	resuming.Impatient = true
-	m, err := resuming.PinData(ctx, &spec)
-	if err != nil {
-		return nil, markOutOfReach(fmt.Errorf("job file %s: %w", file, err))
-	}
-	s.printNotes(m.Notes())
-	if start.run != "" { // else the job has taken it from the run that it resumes
-		start.checkpoint = spec.What.Start.From
-	}
-	if spec.What.DataDigest == "" {
-		return s.leaveToWorker(spec) // only a machine with a GPU opens the program as it is trained
-	}
-	resumed, err := s.Opener.FindResume(ctx, spec, cmp.Or(resume.checkpoint, s.Resume), s.Fork, s.Warn)
-	if err != nil && place.IsAbsolute(s.Resume) {
+	impatient, unopened := s.Opener, spec
+	impatient.Impatient = true
+	m, from, err := impatient.OpenAtStart(ctx, &spec, r, s.Warn)
+	switch {
+	case errors.As(err, new(*backends.OpenError)):
+		return nil, markOutOfReach(fmt.Errorf("%s: %w", NameJobFile(file), err))
+	case err != nil && (place.IsAbsolute(s.Resume) || s.resumesOwnStore(spec)):
 		return nil, markOutOfReach(err)
-	} else if err != nil {
+	case err != nil:
 		return nil, err
 	}
-	resume.checkpoint = resumed.URL
+	s.printNotes(slices.Concat(m.Notes(), from.Warnings))
+	if start.run != "" && !from.Continues {
+		// Else the job has taken it from the run that it resumes.
+		start.checkpoint = spec.What.Start.From
+	}
+	switch {
+	case spec.What.DataDigest == "":
+		// Only a machine with a GPU opens the program as it is trained.
+		return s.leaveToWorker(ctx, spec)
+	case !from.Continues:
+		resume.checkpoint = from.URL
+	case s.Resume == "":
+		from.Resume = backends.Resume{} // the request stays that of the first attempt
+	default:
+		s.printNotes(from.Notes)
+	}
 	if IsNamed(spec.How.Store) {
 		if err := s.Opener.CheckRemoteStore(ctx, spec, s.Warn); err != nil {
 			return nil, err
@@ -174,9 +214,29 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 	}
 	if spec.What.Program.Stream && (backends.DescribeProgram(m).NeedsParts() || s.hasJob(ctx, key)) {
 		// Only a worker writes to the store. And a retry has the parts of the first submission.
-		return s.leaveToWorker(unopened)
+		return s.leaveToWorker(ctx, unopened)
 	}
-	return NewSubmission(ctx, s.Opener, spec, resumed)
+	request, err := NewSubmission(ctx, s.Opener, spec, from.Resume)
+	if err == nil && from.Continues {
+		request.Start, err = describeStart(from)
+	}
+	return request, err
+}
+
+func (s *Submitter) resumesOwnStore(spec job.Spec) bool {
+	return s.Resume != "" && IsNamed(spec.How.Store) && backends.FindPlace(s.Resume) == backends.FindPlace(spec.How.Store)
+}
+
+// mayContinue tells whether this machine sees checkpoints in a job's store, so that a missing
+// source need not be a mistake.
+func (s *Submitter) mayContinue(ctx context.Context, spec job.Spec) bool {
+	if !IsNamed(spec.How.Store) || s.Names.FromScratch {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(spec.How.Deadlines.Store))
+	defer cancel()
+	has, _ := s.Opener.HasCheckpoint(ctx, spec.How.Store) // false after an error
+	return has
 }
 
 // hasJob tells whether the coordinators have a job under a key.
@@ -192,13 +252,13 @@ func (s *Submitter) hasJob(ctx context.Context, key string) bool {
 }
 
 // leaveToWorker returns the request for a job that a worker has to complete.
-func (s *Submitter) leaveToWorker(spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
+func (s *Submitter) leaveToWorker(ctx context.Context, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
 	if s.Resume != "" && !place.IsAbsolute(s.Resume) {
 		run := s.Resume
 		if checkpoints.IsDir(run) { // the directory of a local run has it in its store
 			run = filepath.Dir(filepath.Clean(run))
 		}
-		if _, err := os.Stat(run); err != nil {
+		if _, err := os.Stat(run); err != nil && !s.resumesOwnStore(spec) && !s.mayContinue(ctx, spec) {
 			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job was found under this id or key, and %w", s.Resume, err))
 		}
 	}

@@ -96,6 +96,7 @@ func (l *leadership) finishAttach(a attaching) error {
 	w := schedule.Worker{
 		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
 		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg), Probes: a.reg.Probes,
+		ChoosesStart: a.reg.ChoosesStart,
 	}
 	if h != nil {
 		w.Holding = scheduledHolding(h, now)

@@ -145,7 +145,7 @@ const (
 	secretsVersion  = 4 // SecretChanged
 	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept, Demand.keep_extremes
 	inheritVersion  = 6 // Demand.inherits
-	logVersion      = state.ClassesVersion
+	logVersion      = state.StartsVersion
 )
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer

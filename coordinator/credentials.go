@@ -88,6 +88,7 @@ func hideInJob(caller identity.Caller, j *rpcpb.JobInfo) {
 func refuseCredentials(spec *job.Spec, req *rpcpb.SubmitJobRequest) error {
 	for _, p := range []struct{ field, url string }{
 		{"how.store", spec.How.Store}, {"how.store", req.StorePlace}, {"resume", req.ResumeUrl},
+		{"resume", req.Start.GetResumeName()}, {"what.start.from", req.Start.GetStartName()},
 		{"what.data", spec.What.Data}, {"what.start.from", spec.What.Start.From},
 		{"what.program.archive", spec.What.Program.Archive},
 	} {

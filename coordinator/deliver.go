@@ -77,13 +77,15 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 	}
 	w.Asked, w.PreparedShards = j.Id, shards
 	l.workers[id] = w
-	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Prepare{Prepare: l.newPreparation(j, shards)}})
+	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Prepare{Prepare: l.newPreparation(j, shards, w.ChoosesStart)}})
 }
 
-func (l *leadership) newPreparation(j *logpb.Job, shards []int32) *rpcpb.Prepare {
+func (l *leadership) newPreparation(j *logpb.Job, shards []int32, choosesStart bool) *rpcpb.Prepare {
 	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
 	if state.WaitsForPin(j) {
 		askToPin(l.c.fsm.View(), j, p)
+	} else if state.AwaitsStart(j) && choosesStart {
+		p.Start, p.ResumeUrl, p.ResumeStep, p.Fork = newStartRequest(j), j.ResumeUrl, j.ResumeStep, j.Demand.Fork
 	}
 	return p
 }
@@ -143,6 +145,7 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,
 		InheritUrl: findInheritURL(j), Unevaluated: findUnevaluated(j), Unscored: listUnscored(j), SeekAfter: findSeekAfter(j),
+		Origin: findOrigin(j),
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

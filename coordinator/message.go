@@ -98,10 +98,17 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 		return errors.Join(checkName("prepared: job id", p.GetJobId()),
 			checkText("prepared: data digest", p.GetDataDigest(), maxName),
 			checkText("prepared: start", p.GetStartFrom(), maxURL), checkText("prepared: start state", p.GetStartState(), maxName),
-			checkText("prepared: numerics", p.GetNumerics(), maxURL),
+			checkText("prepared: numerics", p.GetNumerics(), maxURL), checkOrigin(p.GetStart().GetOrigin()),
 			checkText("prepared: resume URL", p.GetResumeUrl(), maxURL), checkStep(p.GetResumeStep(), 0))
 	}
 	return nil
+}
+
+func checkOrigin(origin []byte) (err error) {
+	if len(origin) > 0 {
+		_, err = checkpoints.DecodeOrigin(origin)
+	}
+	return err
 }
 
 func checkStep(step, least int64) error {

@@ -18,7 +18,7 @@ import (
 
 // askToPin makes a worker open a job, with the checkpoints that stand for the runs that it names.
 func askToPin(v state.View, j *logpb.Job, p *rpcpb.Prepare) {
-	p.Pin, p.Fork = true, j.Demand.Fork
+	p.Pin, p.Fork, p.Start = true, j.Demand.Fork, newStartRequest(j)
 	choose := func(run string) string {
 		return cmp.Or(findSource(j.Demand.Admission.GetSources(), run), findChoice(v, j.Owner, j.Key, run), run)
 	}
@@ -80,7 +80,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	}
 	admission := proto.CloneOf(j.Demand.Admission)
 	for _, s := range []*logpb.Source{{Run: j.ResumeUrl, Checkpoint: m.ResumeUrl}, {Run: spec.What.Start.From, Checkpoint: m.StartFrom}} {
-		if admission != nil && s.Run != "" && findSource(admission.Sources, s.Run) == "" {
+		if admission != nil && !m.Continues && s.Run != "" && findSource(admission.Sources, s.Run) == "" {
 			admission.Sources = append(admission.Sources, s)
 		}
 	}
@@ -93,9 +93,10 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 		return nil, fmt.Errorf("complete the job: %w", err)
 	}
 	demand := demandOf(&spec)
-	demand.StorePlace, demand.Fork, demand.Admission = j.Demand.StorePlace, j.Demand.Fork, admission
+	demand.StorePlace, demand.Fork, demand.Admission = j.Demand.StorePlace, j.Demand.Fork && !m.Continues, admission
 	demand.KeepExtremes, demand.Inherits = j.Demand.KeepExtremes, j.Demand.Inherits
 	return &logpb.DataPinned{
 		JobId: j.Id, Spec: text, Demand: demand, ResumeUrl: m.ResumeUrl, ResumeStep: m.ResumeStep, Changes: j.Changes,
+		Continues: m.Continues,
 	}, nil
 }

@@ -2,11 +2,13 @@ package coordinator
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/pins"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -147,4 +149,23 @@ func repeatSample(spec job.Spec, old *logpb.Job) string {
 		return first.What.Program.DataSample
 	}
 	return own
+}
+
+// nameChanges adds to the refusal of a used key what distinguishes the submission from the old job.
+func nameChanges(refusal error, c *logpb.JobSubmitted, old *logpb.Job) error {
+	now, errNow := job.FromCanonical(c.Spec)
+	was, errWas := job.FromCanonical(old.GetSpec())
+	if !errors.Is(refusal, state.ErrExists) || errNow != nil || errWas != nil {
+		return refusal
+	}
+	if now.What.DataDigest == "" {
+		pins.Borrow(&now.What, was.What)
+	} else if was.What.DataDigest == "" {
+		pins.Borrow(&was.What, now.What)
+	}
+	changes := jobdiff.ListChanges(now.What, was.What)
+	if len(changes) == 0 { // fields outside of the digest, such as the data sample
+		changes = jobdiff.ListFields("what", now.What, was.What)
+	}
+	return fmt.Errorf("%w%s", refusal, jobdiff.Format(append(changes, jobdiff.ListFields("how", now.How, was.How)...)))
 }

@@ -100,13 +100,16 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 		w.Holding = schedule.Holding{}
 	}
 	w.Prepared = m.JobId
-	if m.Error != "" || m.DataDigest != "" {
+	if m.Error != "" || m.DataDigest != "" || m.Start != nil {
 		w.Prepared = ""
 	}
-	if m.Error == "" {
+	if m.Error == "" && m.Start == nil {
 		w.Accepted = m.JobId
 	}
 	l.workers[sess.id] = w
+	if m.Start != nil && m.Error == "" {
+		return l.onStartChosen(m)
+	}
 	if m.DataDigest != "" && m.Error == "" {
 		return l.onPinned(sess, m)
 	}

@@ -217,9 +217,9 @@ func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []s
 }
 
 // earlierCheckpoints returns the checkpoints that a submission lists, by increasing step.
-func earlierCheckpoints(r *rpcpb.SubmitJobRequest) (earlier []*logpb.Checkpoint) {
-	for _, c := range r.Earlier {
-		if isOwnDir(c.Directory) && c.Step <= r.ResumeStep {
+func earlierCheckpoints(listed []*rpcpb.CheckpointInfo, resumeStep int64) (earlier []*logpb.Checkpoint) {
+	for _, c := range listed {
+		if isOwnDir(c.Directory) && c.Step <= resumeStep {
 			earlier = append(earlier, &logpb.Checkpoint{Step: c.Step, Directory: c.Directory})
 		}
 	}

@@ -106,7 +106,7 @@ func findWriter(v state.View, store place.Place) *logpb.Job {
 // keeps them from retention until the job is in the state.
 func (n *submission) chooseSources() (sources []*logpb.Source, _ error) {
 	for _, named := range []string{n.ResumeUrl, n.spec.What.Start.From} {
-		if named == "" || !n.Unpinned && !checkpoints.IsDir(named) {
+		if named == "" || n.Start.GetContinues() || !n.Unpinned && !checkpoints.IsDir(named) {
 			continue
 		}
 		s := n.readSource(named)

@@ -61,7 +61,7 @@ func (s *storeService) findReadableJob(ctx context.Context, name string, curvesO
 	case identity.CallerOf(ctx).Role == identity.Viewer:
 		return nil, status.Errorf(codes.PermissionDenied, "a viewer may read only the curves of job %s; the token is of %s", j.Id, identity.CallerOf(ctx))
 	case !guard.MayRead(holderOf(j)):
-		return nil, checkOwner(ctx, j)
+		return nil, status.Errorf(codes.PermissionDenied, "%s; %s", status.Convert(checkOwner(ctx, j)).Message(), claim.AdviseSharing(holderOf(j)))
 	}
 	if !c.hasStores() {
 		return nil, status.Errorf(codes.FailedPrecondition,

@@ -57,7 +57,8 @@ type submission struct {
 func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry bool) (*rpcpb.SubmitJobResponse, error) {
 	spec, err := readSpec(req.Spec, req.Unpinned)
 	if err = errors.Join(err, checkText("key", req.Key, maxName), checkText("resume URL", req.ResumeUrl, maxURL),
-		checkText("place of the store", req.StorePlace, maxURL), refuseCredentials(&spec, req)); err != nil {
+		checkText("name of resume", req.Start.GetResumeName(), maxURL), checkText("name of start", req.Start.GetStartName(), maxURL),
+		checkOrigin(req.Start.GetOrigin()), checkText("place of the store", req.StorePlace, maxURL), refuseCredentials(&spec, req)); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	if err := checkProject(ctx, &spec.What.Program, s.c.cfg.Stores, req.Unpinned); err != nil {
@@ -88,12 +89,13 @@ func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry
 	}
 	r, err := apply(submitCommand(submitted))
 	if err != nil {
-		return nil, grpcError(err)
+		return nil, grpcError(nameChanges(err, submitted, old))
 	}
 	if dry && old != nil {
 		r.Job = old
 	} else if !dry && old == nil {
 		s.c.noteNamesakeSecrets(n.caller, r.Job)
+		n.noteBlindStart(r.Job)
 	}
 	return &rpcpb.SubmitJobResponse{Job: l.describeJob(r.Job), Existed: old != nil}, nil
 }
@@ -147,6 +149,7 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 		defer cancel()
 		c.Demand.Inherits = n.l.c.requireLogVersion(asking, inheritVersion) == nil
 	}
+	c.Start = n.describeStart(ctx)
 	if err := n.admitPlaces(ctx, c, &spec); err != nil {
 		return nil, nil, err
 	}
@@ -175,9 +178,10 @@ func (n *submission) describe(old *logpb.Job) (*logpb.JobSubmitted, job.Spec, er
 	c := &logpb.JobSubmitted{
 		JobId: id, Key: n.Key, Spec: text, Demand: d, ResumeUrl: n.ResumeUrl, ResumeStep: n.ResumeStep,
 		Owner: n.caller.Name, OwnStore: true, SoleStore: true, Retry: n.Retry || n.mayReopen(old),
-		Earlier: earlierCheckpoints(n.SubmitJobRequest),
+		Earlier: earlierCheckpoints(n.Earlier, n.ResumeStep),
 	}
 	if old != nil {
+		n.alignStart(c, old)
 		alignRepeat(c, spec, old)
 	}
 	return c, spec, nil

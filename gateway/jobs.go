@@ -37,6 +37,8 @@ type submission struct {
 	Job    json.RawMessage `json:"job"`    // as in a job file
 	Resume string          `json:"resume"` // run, checkpoint or job to continue from
 	Fork   bool            `json:"fork"`   // Resume may be of a job with another "what"
+	// Begin a new run, even if the job's store has an earlier attempt.
+	FromScratch bool `json:"from_scratch"`
 
 	// The parts that only a form has.
 	file    []byte // the job file, in the place of Job
@@ -99,6 +101,7 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.Subm
 	if spec, b.notes, err = job.ParseWithNotes(b.file, "", b.set...); err != nil {
 		return nil, describeJobErrors(err)
 	}
+	start := &rpcpb.StartRequest{ResumeName: b.Resume, StartName: spec.What.Start.From, FromScratch: b.FromScratch}
 	resume, err := b.findResume(ctx, s)
 	if err == nil {
 		spec.What.Start.From, err = b.findSource(ctx, s, "what.start.from", spec.What.Start.From)
@@ -124,7 +127,7 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.Subm
 	if err != nil {
 		return nil, err
 	}
-	return &rpcpb.SubmitJobRequest{Key: b.key, Spec: canonical, Unpinned: true, ResumeUrl: resume, Fork: b.Fork, Sources: b.sources}, nil
+	return &rpcpb.SubmitJobRequest{Key: b.key, Spec: canonical, Unpinned: true, ResumeUrl: resume, Fork: b.Fork, Sources: b.sources, Start: start}, nil
 }
 
 // writePlainJSON writes an object with as few escapes as possible. Job files are YAML, which has

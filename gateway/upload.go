@@ -17,7 +17,7 @@ import (
 const (
 	maxUploads  = 2 // complete ones at a time: each is in memory
 	uploadLimit = 30 * time.Minute
-	formParts   = "job, project, set, resume, fork"
+	formParts   = "job, project, set, resume, fork, from_scratch"
 )
 
 // isUpload tells whether a request submits a job as a form, which may have a project.
@@ -105,6 +105,10 @@ func (b *submission) takePart(name string, content []byte) error {
 	case "fork":
 		if b.Fork = text == "true"; !b.Fork && text != "false" {
 			return refuseValue("fork", text, "true, false")
+		}
+	case "from_scratch":
+		if b.FromScratch = text == "true"; !b.FromScratch && text != "false" {
+			return refuseValue("from_scratch", text, "true, false")
 		}
 	default:
 		return refuseValue("part", name, formParts)

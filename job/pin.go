@@ -1,6 +1,7 @@
 package job
 
 import (
+	"errors"
 	"log/slog"
 
 	"github.com/ringleader-dev/ringleader"
@@ -13,6 +14,15 @@ type PinRequest struct {
 	Fork    bool         // Resume may be of a job with another "what"
 	Log     *slog.Logger // of the job, for notes and what a program prints; may be nil
 	Secrets Secrets      // the values of how.secrets
+	Names   *StartNames  // nil: the job does not look for an earlier attempt in its store
+}
+
+// StartNames identify the run that a command asks for, so that the same command can find it again.
+type StartNames struct {
+	// --resume and --start-from as the user gave them. Empty means their URLs.
+	ResumeName, StartName string
+	Key                   string // of a submitted job
+	FromScratch           bool   // begin a new run, whatever the store has
 }
 
 // Pin is what a job lacks if its submitter cannot read the data. The first worker finds it out.
@@ -31,6 +41,8 @@ type Pin struct {
 	Start           Start  // for What
 	ResumeURL       string // checkpoint to continue from, or empty
 	ResumeStep      ringleader.Step
+	Continues       bool   // ResumeURL is of an earlier attempt, and not the requested origin
+	Origin          string // origin.json for the job's checkpoints, or empty
 	Notes           string // what the user should know about the job, a line each
 	// File must be in the job's store before any worker can open the job. It is zero for most jobs.
 	File StoreFile
@@ -38,3 +50,7 @@ type Pin struct {
 
 // StoreFile is a file for the store of a job, such as the list of a stream's parts.
 type StoreFile struct{ Name, Content string }
+
+// ErrStartUnknown means that a job's store did not answer, so that it may or may not have an
+// earlier attempt. A submitted job then waits.
+var ErrStartUnknown = errors.New("look for earlier checkpoints")

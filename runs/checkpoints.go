@@ -28,16 +28,19 @@ type ListedCheckpoint struct {
 
 // ListCheckpoints reads the manifests of a run, newest step first.
 func ListCheckpoints(ctx context.Context, opener backends.Opener, runURL string) ([]ListedCheckpoint, error) {
-	store, _, err := opener.OpenRun(ctx, runURL)
+	store, dir, err := opener.OpenRun(ctx, runURL)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	return listManifests(ctx, store)
+	if checkpoints.IsDir(dir) { // it stands among the others of its run, unlike a renamed copy
+		dir = ""
+	}
+	return listManifests(ctx, store, dir, opener.Warn)
 }
 
-func listManifests(ctx context.Context, store checkpoints.Store) ([]ListedCheckpoint, error) {
-	found, err := findCommitted(ctx, store)
+func listManifests(ctx context.Context, store checkpoints.Store, dir string, warn io.Writer) ([]ListedCheckpoint, error) {
+	found, err := findCommitted(ctx, store, dir, warn)
 	if err != nil {
 		return nil, err
 	}
@@ -51,6 +54,7 @@ func listManifests(ctx context.Context, store checkpoints.Store) ([]ListedCheckp
 			c.Error = err.Error()
 		} else {
 			c.StateDigest, c.JobDigest, c.Files, c.Written = m.State.String(), m.Job.String(), len(m.Files), m.Volatile.Time.UTC()
+			c.Step = m.Step
 			for _, file := range m.Files {
 				c.Bytes += file.Size
 			}
@@ -62,8 +66,8 @@ func listManifests(ctx context.Context, store checkpoints.Store) ([]ListedCheckp
 
 // findCommitted lists the checkpoints that have a manifest, newest first. An empty list is an
 // error.
-func findCommitted(ctx context.Context, store checkpoints.Store) ([]checkpoints.Found, error) {
-	found, err := checkpoints.List(ctx, store, "")
+func findCommitted(ctx context.Context, store checkpoints.Store, dir string, warn io.Writer) ([]checkpoints.Found, error) {
+	found, err := backends.ListRun(ctx, store, dir, warn)
 	if err != nil {
 		return nil, backends.WithStoreCode(fmt.Errorf("run %s: %w", store.URL(), err))
 	}
@@ -83,22 +87,16 @@ func VerifyCheckpoints(ctx context.Context, opener backends.Opener, runURL strin
 		return err
 	}
 	defer store.Close()
-	dirs := []string{dir}
-	if dir == "" {
-		found, err := findCommitted(ctx, store)
-		if err != nil {
-			return err
-		}
-		if !all {
-			found = found[:1]
-		}
-		dirs = nil
-		for _, f := range found {
-			dirs = append(dirs, f.Dir)
-		}
+	found, err := findCommitted(ctx, store, dir, opener.Warn)
+	if err != nil {
+		return err
+	}
+	if !all {
+		found = found[:1]
 	}
 	var damaged []error
-	for _, dir := range dirs {
+	for _, f := range found {
+		dir := f.Dir
 		if ctx.Err() != nil {
 			damaged = append(damaged, ctx.Err())
 			break

@@ -39,7 +39,7 @@ func TestListSilentStore(t *testing.T) {
 	_, err := checkpoints.Write(t.Context(), store, "", checkpoints.Start(1, nil), []byte("{}"), checkpoints.Manifest{})
 	noError(t, err)
 	store.Refuse("open", checkpoints.ErrUnavailable)
-	if list, err := listManifests(t.Context(), store); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
+	if list, err := listManifests(t.Context(), store, "", nil); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
 		t.Errorf("%+v, %v; want exit code %d", list, err, exitcode.Unreachable)
 	}
 }

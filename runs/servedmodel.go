@@ -67,10 +67,7 @@ func findNewest(ctx context.Context, opener backends.Opener, runURL string) (str
 		return "", err
 	}
 	defer store.Close()
-	if dir != "" {
-		return dir, nil
-	}
-	all, err := checkpoints.List(ctx, store, "")
+	all, err := backends.ListRun(ctx, store, dir, nil) // loading the checkpoint warns
 	if err != nil {
 		return "", backends.WithStoreCode(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -63,7 +64,7 @@ func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Sum
 	} else if err != nil {
 		return nil, err
 	}
-	if err := s.readCheckpoint(ctx, store, dir); err != nil {
+	if err := s.readCheckpoint(ctx, store, dir, opener.Warn); err != nil {
 		return nil, backends.WithStoreCode(err)
 	}
 	if len(s.What) == 0 && backends.IsLocal(runURL) { // no checkpoint yet
@@ -109,8 +110,8 @@ func (s *Summary) ShowAs(spec []byte) {
 
 // readCheckpoint reads the manifest and the job of the checkpoint in a directory, or else of the
 // newest one, if there is one.
-func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, dir string) error {
-	found, err := checkpoints.List(ctx, store, dir)
+func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, dir string, warn io.Writer) error {
+	found, err := backends.ListRun(ctx, store, dir, warn)
 	if err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, d
 		} else if err != nil {
 			return err
 		}
-		s.Steps, s.JobDigest, s.StateDigest = f.Step, m.Job.String(), m.State.String()
+		s.Steps, s.JobDigest, s.StateDigest = m.Step, m.Job.String(), m.State.String()
 		text, err := checkpoints.ReadJob(ctx, store, f.Dir, m)
 		if err == nil {
 			s.readWhat(text)

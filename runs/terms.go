@@ -46,9 +46,25 @@ func termsName(c *backends.Checkpoint) string {
 	return checkpoints.TermsFolder + "/" + c.Manifest.State.String() + ".json"
 }
 
+// openTermsStore opens the store with the terms of a checkpoint. A renamed copy keeps them in its
+// own folder, and so does a checkpoint whose terms an earlier version stored through a link.
+func openTermsStore(ctx context.Context, opener backends.Opener, c *backends.Checkpoint) (checkpoints.Store, error) {
+	store, dir, err := opener.OpenRun(ctx, c.URL)
+	if err != nil {
+		return nil, err
+	}
+	if checkpoints.IsDir(dir) {
+		if _, err := store.Stat(ctx, dir+"/"+termsName(c)); err != nil {
+			return store, nil
+		}
+	}
+	store.Close()
+	return opener.OpenStore(ctx, c.URL)
+}
+
 // readTerms returns the stored terms of a checkpoint, which are empty if it has none.
 func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoint) (t StoredTerms, err error) {
-	store, _, err := opener.OpenRun(ctx, c.URL)
+	store, err := openTermsStore(ctx, opener, c)
 	if err != nil {
 		return t, err
 	}
@@ -165,7 +181,7 @@ func StoreTerms(ctx context.Context, opener backends.Opener, o TermsOptions, war
 	if err != nil {
 		return nil, err
 	}
-	store, _, err := opener.OpenRun(ctx, c.URL)
+	store, err := openTermsStore(ctx, opener, c)
 	if err != nil {
 		return nil, err
 	}

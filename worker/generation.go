@@ -55,6 +55,7 @@ type generation struct {
 	background  sync.WaitGroup // of the last checkpoint, which waits for an evaluation
 	waiting     waiting
 	inheritance inheritance
+	origins     originWriter
 
 	isCurrent bool                   // no member is of version 0.6 or earlier
 	stopped   atomic.Pointer[string] // why a validation ends the job; nil: none does
@@ -76,6 +77,8 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 	g.offerUnevaluated(as.Unevaluated)
 	g.offerUnevaluated(as.Unscored...)
 	g.spec, g.specErr = job.FromCanonical(as.Spec)
+	// The leader has checked it, if there is one.
+	g.origins.origin, _ = checkpoints.DecodeOrigin(as.Origin)
 	g.shards = g.shardsOf(0)
 	g.saver = g.newSaver(g.ctx, g)
 	return g
@@ -91,6 +94,7 @@ func (g *generation) newSaver(ctx context.Context, gang saver.Gang) *saver.Saver
 			Volatile: checkpoints.Volatile{
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},
+		Annotate:   g.origins.writeOrigin,
 		Inputs:     func() json.RawMessage { return g.replica.source.Model().Inputs },
 		AddResults: g.addResults, Evaluated: g.findReport, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
 		Asked: g.recordScores, Ranked: g.offerStored, Missed: g.noteUnshared, LacksLeader: a.lacksLeader, IsLeaving: a.draining.Load,
@@ -269,7 +273,7 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 		return StepReport{}, g.blameSelf(err)
 	}
 	tr := result.Trailer
-	g.trailer = tr
+	g.trailer, g.replica.lossStep = tr, g.replica.StateStep()
 	metrics.addStep(time.Since(began), tr.Pace(g.rank)*time.Duration(len(g.shards)), result.Updating)
 	g.countOnePass()
 	if tr.ValidUsers() > 0 {

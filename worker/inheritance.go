@@ -83,6 +83,9 @@ func (g *generation) inheritBest(ctx context.Context, from, to checkpoints.Store
 			if err := checkpoints.Copy(ctx, from, to, offered[step].Directory); err != nil {
 				return nil, err
 			}
+			if err := g.origins.writeOrigin(ctx, to, offered[step].Directory, false); err != nil {
+				return nil, err
+			}
 		}
 		present[step] = offered[step]
 	}
@@ -104,6 +107,9 @@ func (g *generation) inheritBest(ctx context.Context, from, to checkpoints.Store
 // listRun returns the complete checkpoints in a store that lead to the last one, by step.
 func listRun(ctx context.Context, store checkpoints.Store, last *checkpoints.Manifest) (map[ringleader.Step]*rpcpb.CheckpointInfo, error) {
 	all, err := checkpoints.List(ctx, store, "")
+	if slices.ContainsFunc(all, func(f checkpoints.Found) bool { return f.Committed && f.Dir == last.Dir() }) {
+		all, err = checkpoints.SelectRun(ctx, store, all, last.Dir())
+	}
 	run := map[ringleader.Step]*rpcpb.CheckpointInfo{}
 	for _, f := range all {
 		if !f.Committed || path.Base(f.Dir) != f.Dir || f.Step > last.Step {

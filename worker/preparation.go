@@ -56,6 +56,8 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 		case err != nil:
 		case m.Pin:
 			err = a.pinJob(ctx, spec, m, answer)
+		case m.Start != nil && a.cfg.ChooseStart != nil:
+			err = a.chooseStart(ctx, spec, m, answer)
 		default:
 			err = a.warmUp(ctx, ringleader.JobID(m.JobId), spec, m.Secrets, convertShards(m.Shards))
 		}
@@ -63,7 +65,7 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 			return // the leader does not want it any more
 		}
 		if err != nil {
-			answer.Error, answer.OwnFault = err.Error(), !m.Pin && isOwnFault(err)
+			answer.Error, answer.OwnFault = err.Error(), !m.Pin && isOwnFault(err) || errors.Is(err, job.ErrStartUnknown)
 			a.cfg.Log.Warn("cannot join the job", "job", m.JobId, "error", err)
 		} else {
 			a.cfg.Log.Info("prepared to join", "job", m.JobId)
@@ -89,7 +91,7 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, ans
 	switch answer.Fork = m.Fork; {
 	case a.cfg.OpenJob != nil:
 		log := a.cfg.Log.With("job", m.JobId)
-		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log, Secrets: secrets})
+		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log, Secrets: secrets, Names: readStartNames(m.Start)})
 	case a.cfg.PinJob != nil && !m.Fork:
 		pin, err = a.cfg.PinJob(ctx, spec, m.ResumeUrl)
 	default:

@@ -31,6 +31,7 @@ type replica struct {
 	*engine.Engine
 	note      func(text string)               // see training.Host
 	loss      float64                         // of its newest step in which something has counted
+	lossStep  ringleader.Step                 // the newest step that it has made
 	evaluated atomic.Int64                    // the step of this worker's newest evaluation
 	reported  atomic.Pointer[rpcpb.Evaluated] // this worker's newest report of one; nil: none
 	// when this worker last began a checkpoint, or else made its first step

@@ -62,6 +62,10 @@ type Config struct {
 	PinJob func(ctx context.Context, spec job.Spec, resume string) (job.Pin, error)
 	// OpenJob takes the place of PinJob, unless it is nil. It also opens forks.
 	OpenJob func(ctx context.Context, r job.PinRequest) (job.Pin, error)
+	// ChooseStart looks for an earlier attempt in the store of an opened job, whose r.Resume is at
+	// the given step. It also returns that run's checkpoints. nil: jobs start as they were
+	// submitted.
+	ChooseStart func(ctx context.Context, r job.PinRequest, step ringleader.Step) (job.Pin, []checkpoints.Found, error)
 	// CheckStore returns an error that wraps checkpoints.ErrOtherJob if the job's store has the
 	// checkpoints of another job. nil: the worker claims only stores without checkpoints.
 	CheckStore func(ctx context.Context, spec job.Spec) error

@@ -22,7 +22,7 @@ func newJob() *cobra.Command {
 Where a command takes the ID of a job, it also takes the job's key.`,
 		"  ringleader job init train.py > job.yaml\n  ringleader job submit job.yaml --wait",
 		jobInit(), jobValidate(), jobParams(), jobSubmit(), jobList(), jobShow(), jobWatch(), jobLogs(), jobOutputs(), jobExport(), jobDownload(), jobSet(),
-		jobControl("pause", "Store a checkpoint of a job, and free its workers", controlWith(rpcpb.JobAction_JOB_ACTION_PAUSE)),
+		jobPause(),
 		jobControl("resume", "Continue a paused job, or move one to upgraded GPU workers", controlWith(rpcpb.JobAction_JOB_ACTION_RESUME)),
 		jobCancel(),
 		jobControl("retry", "Continue a failed or cancelled job from its newest checkpoint", (*client.Client).Retry),

@@ -26,6 +26,9 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 	if s.wait || len(s.sweep) > 0 {
 		return exitcode.With(exitcode.Usage, errors.New("--dry-run lists the files of one job: want no --wait and no --sweep"))
 	}
+	if file == "" {
+		return exitcode.With(exitcode.Usage, errors.New("--dry-run lists the files of a job file: want FILE"))
+	}
 	spec, notes, err := backends.ReadJob(file, s.set)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -10,8 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // submitFlags are the flags of job submit.
@@ -21,18 +25,22 @@ type submitFlags struct {
 	key, resume, start string
 	fork, retry        bool
 	onWorker, dryRun   bool
-	wait               bool
+	wait, fromScratch  bool
 	waiting            waitFlags
 }
 
 func jobSubmit() *cobra.Command {
 	var s submitFlags
 	cmd := &cobra.Command{
-		Use: "submit FILE", Short: "Submit a job, and print its id",
+		Use: "submit FILE", Args: cobra.ExactArgs(1), Short: "Submit a job, and print its id",
 		Long: `
 The command opens the job to check it. If this machine lacks Python, a module, the
 data or the run to resume, a worker opens the job, and the command shows its answer.
---resume and --start-from also take the id or key of a job.
+--resume and --start-from also take the id or key of a job. With --resume you can
+leave out FILE, and the job is the one that the checkpoint stores.
+
+If how.store has checkpoints of the same command, also from another cluster, the job
+continues from the newest one.
 
 With --key, the command can be repeated: a second job with the same key is not
 created, and the id of the first one is printed. If that job has failed or was
@@ -47,8 +55,9 @@ prints all ids. --key then names the sweep.`,
 			if err := s.checkFlags(); err != nil {
 				return exitcode.With(exitcode.Usage, err)
 			}
+			file := cmp.Or(args...)
 			if s.dryRun {
-				return s.listTravellingFiles(cmd, args[0])
+				return s.listTravellingFiles(cmd, file)
 			}
 			conn := s.cluster.connect()
 			defer conn.close()
@@ -57,9 +66,9 @@ prints all ids. --key then names the sweep.`,
 				return err
 			}
 			if len(s.sweep) > 0 {
-				return s.submitSweep(cmd, conn, to, args[0])
+				return s.submitSweep(cmd, conn, to, file)
 			}
-			return s.submitJob(cmd, conn, to, args[0])
+			return s.submitJob(cmd, conn, to, file)
 		},
 	}
 	f := cmd.Flags()
@@ -72,7 +81,8 @@ prints all ids. --key then names the sweep.`,
 	addSetFlag(cmd, &s.set)
 	f.StringArrayVar(&s.sweep, "sweep", nil, "FIELD=VALUE,...: submit a job for each value; commas in brackets or quotes belong to the value (repeatable)")
 	f.StringVar(&s.start, "start-from", "", startUsage)
-	addResumeFlags(cmd, &s.resume, &s.fork)
+	addResumeFlags(cmd, &s.resume, &s.fork, &s.fromScratch)
+	allowStoredJob(cmd)
 	s.cluster.registerFlags(cmd)
 	return cmd
 }
@@ -89,19 +99,19 @@ func (s *submitFlags) checkFlags() error {
 
 // newSubmitter finds the runs that the flags name.
 func (s *submitFlags) newSubmitter(ctx context.Context, conn *connection, warn io.Writer) (*cluster.Submitter, error) {
-	resumed, err := conn.findRun(ctx, s.resume)
-	if err != nil {
-		return nil, fmt.Errorf("--resume %s: %w", s.resume, err)
+	var missing error
+	resumed, first := conn.findOrigin(ctx, "resume", s.resume, &missing), conn.findOrigin(ctx, "start-from", s.start, &missing)
+	if s.start != "" {
+		if err := appendStart(&s.set, first.url); err != nil {
+			return nil, fmt.Errorf("--start-from %s: %w", s.start, err)
+		}
 	}
-	first, err := conn.findRun(ctx, s.start)
-	if err == nil && s.start != "" {
-		err = appendStart(&s.set, first.url)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("--start-from %s: %w", s.start, err)
+	if j := resumed.job; j.GetState() == rpcpb.JobState_JOB_STATE_RUNNING && !s.fork && !checkpoints.IsDir(resumed.url) {
+		fmt.Fprintf(warn, "note: job %s still trains; to take over all its steps, first run `ringleader job pause --wait %[1]s`\n", j.Id)
 	}
 	return &cluster.Submitter{
-		Client: conn.client, Opener: opener, Warn: warn, Set: s.set, Resume: resumed.url, Fork: s.fork, Retry: s.retry,
+		Client: conn.client, Opener: resumed.opener, Warn: warn, Set: s.set, Resume: resumed.url, Fork: s.fork, Retry: s.retry,
+		Names: job.StartNames{ResumeName: s.resume, StartName: s.start, FromScratch: s.fromScratch}, Missing: missing,
 		JobsOf:       map[string]string{first.url: first.job.GetId(), resumed.url: resumed.job.GetId()},
 		OpenOnWorker: s.onWorker || resumed.isRelayed() || first.isRelayed(),
 	}, nil

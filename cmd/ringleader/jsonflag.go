@@ -130,5 +130,8 @@ func hasArguments(args []string) bool {
 		return false
 	}
 	cmd.SetOut(io.Discard)
-	return cmd.ParseFlags(rest) == nil && cmd.ValidateArgs(cmd.Flags().Args()) == nil
+	err = cmd.ParseFlags(rest)
+	// Although --resume makes FILE optional, "--json job.yaml" must never overwrite the job file.
+	_ = cmd.Flags().Set("resume", "") // most commands lack the flag
+	return err == nil && cmd.ValidateArgs(cmd.Flags().Args()) == nil
 }

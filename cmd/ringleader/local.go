@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/lab/chaos"
 )
@@ -18,6 +21,7 @@ import (
 // localFlags are the flags of local.
 type localFlags struct {
 	cluster.Options
+	cluster clusterFlags // for runs that are jobs
 	jobFile string
 	set     []string
 	start   string
@@ -32,8 +36,9 @@ func newLocal() *cobra.Command {
 		Use:   "local",
 		Short: "Run a job on coordinators and workers that the command starts",
 		Long: `
-FILE is the job file. All processes run on this machine and end with the job. The directory of the run
-then has:
+FILE is the job file. With --resume you can leave it out, and the job is the one that the
+checkpoint stores. All processes run on this machine and end with the job. The directory
+of the run then has:
 
   store/        checkpoints, and curves for TensorBoard, unless the job has a
                 how.store
@@ -44,7 +49,8 @@ then has:
 
 If a worker dies, the others go on. If none is left, the workers restart from the
 newest checkpoint, except those that --fault has killed. SIGTERM stores the last
-step. The same command again continues the run, however it has ended.
+step. The same command again continues the run, however it has ended. With a
+how.store, it does so even if the directory is lost.
 
 --fault injects a fault after a step. The workers wait at that step meanwhile.
 "ringleader help faults" lists the faults.
@@ -53,11 +59,12 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 		Example: "  ringleader local examples/retail.yaml --dir run --workers 3\n" +
 			"  ringleader local examples/retail.yaml --dir run --workers 3 --fault kill:worker:1@20\n" +
 			"  ringleader local examples/retail.yaml --dir half --workers 3 --stop-at 30\n" +
-			"  ringleader local examples/retail.yaml --dir rest --workers 2 --resume half\n" +
+			"  ringleader local --dir rest --workers 2 --resume half\n" +
 			"  ringleader local daily.yaml --dir run-0302 --set what.data=shop-0302 --start-from run-0301",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			end := l.findOrigins(cmd.Context())
 			report, err := l.runJob(cmd.Context(), newDisplay(cmd.ErrOrStderr()))
-			if err == nil && l.json != "-" {
+			if err = end(err); err == nil && l.json != "-" {
 				err = printSummary(cmd.OutOrStdout(), *report, isOutputMerged())
 			}
 			return writeOutcome(cmd.OutOrStdout(), l.json, report, &report.Error, err)
@@ -71,10 +78,12 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 	addSetFlag(cmd, &l.set)
 	f.StringVar(&l.start, "start-from", "", startUsage)
 	f.Int64Var(&l.stopAt, "stop-at", 0, "STEP: stop after this step, with a checkpoint")
-	addResumeFlags(cmd, &l.Resume, &l.Fork)
+	addResumeFlags(cmd, &l.Resume, &l.Fork, &l.Names.FromScratch)
+	l.cluster.registerFlags(cmd)
 	f.StringArrayVar(&l.faults, "fault", nil, "FAULT: inject a fault, such as kill:worker:1@20 (repeatable)")
 	addJSONFlag(cmd, &l.json)
 	addArgumentFlag(cmd, &l.jobFile, "FILE", "job")
+	allowStoredJob(cmd)
 	return cmd
 }
 
@@ -97,29 +106,43 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt < 0 {
 		return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--stop-at %d: allowed: at least 1", l.stopAt))
 	}
-	if len(opener.MoreRelayed) > 0 {
-		return cluster.NewReport(), exitcode.With(exitcode.Input, fmt.Errorf(
-			"the workers of this machine cannot read %s; want access to that store, or `ringleader job submit`", opener.MoreRelayed[0].URL()))
-	}
 	if l.start != "" {
 		if err := appendStart(&l.set, l.start); err != nil {
 			return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--start-from: %w", err))
 		}
 	}
-	if err := l.ContinueRun(ctx, opener); err != nil {
-		return cluster.NewReport(), err
-	}
-	resuming := opener
-	resuming.Resumed, resuming.Forks = l.Resume, l.Fork
-	spec, m, err := resuming.LoadJob(ctx, l.jobFile, l.set)
-	if err != nil {
-		return cluster.NewReport(), err
+	if err := l.readJob(ctx); err != nil {
+		return cluster.NewReport(), cmp.Or(l.Missing, err)
 	}
 	if l.stopAt > 0 {
-		spec.How.StopAt = l.stopAt
+		l.Job.How.StopAt = l.stopAt
 	}
-	l.Job, l.Program, l.Notes = spec, backends.DescribeProgram(m), append(l.Notes, m.Notes()...)
+	if err := l.OpenJob(ctx, opener, show); errors.As(err, new(*backends.OpenError)) {
+		return cluster.NewReport(), fmt.Errorf("%s: %w", cluster.NameJobFile(l.jobFile), err)
+	} else if err != nil {
+		return cluster.NewReport(), err
+	}
 	return l.runLoaded(ctx, show)
+}
+
+// readJob reads the job file, or else the job that --resume has stored. If that source is gone, the
+// run's own checkpoints have the job too.
+func (l *localFlags) readJob(ctx context.Context) (err error) {
+	if l.jobFile != "" || l.Resume == "" {
+		l.Job, l.Notes, err = backends.ReadJob(l.jobFile, l.set)
+		return err
+	}
+	l.Job, l.Notes, err = opener.ReadStoredJob(ctx, l.set, l.Resume, cmp.Or(backends.FindAssignedStore(l.set), l.Dir))
+	if err != nil || l.Job.How.Store != "" || !place.Of(backends.FindPlace(l.Resume)).Within(place.Of(backends.FindPlace(l.Dir))) {
+		return err
+	}
+	// A run that continues in its directory keeps its store.
+	store, _, err := opener.OpenRun(ctx, l.Dir)
+	if err == nil {
+		defer store.Close()
+		l.Job.How.Store = place.Of(store.URL()).String()
+	}
+	return err
 }
 
 // runLoaded runs the job of the options.

@@ -40,7 +40,7 @@ func main() {
 	ctx, stop := context.WithCancel(context.Background())
 	pipes.stop = stop
 	w := daemonlog.NewWriter(pipes.guardFile(os.Stderr))
-	stderr = w
+	stderr, opener.Warn = w, w
 	code := run(ctx, os.Args[1:])
 	w.Close(3 * time.Second)
 	pipes.raiseSIGPIPE()

@@ -21,6 +21,8 @@ import (
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -28,7 +30,8 @@ import (
 // runFlags are the flags of run.
 type runFlags struct {
 	derivation
-	local localFlags
+	local  localFlags
+	hasRun bool // the directory has a run with a checkpoint
 }
 
 // scriptJob is the job file that run leaves in the directory of the run.
@@ -46,10 +49,16 @@ script up to that call. The code after it runs once, with the trained model.
 
 Flags of this command come before SCRIPT. The same command again resumes the run.
 The directory of the run has job.yaml, which "ringleader job submit" takes, and all
-that "ringleader local" leaves.`,
+that "ringleader local" leaves.
+
+--resume takes another run, such as a job of a cluster. If its training is complete,
+only the code after fit or train is left to run, and you may have edited the script.`,
 		Example: "  ringleader run train.py\n  ringleader run --nproc 4 --dir sweep-3 train.py model.lr=0.001\n" +
-			"  ringleader run --nproc 2 --fault kill:worker:1@20 train.py",
-		RunE: func(cmd *cobra.Command, args []string) error { return r.runScript(cmd, args[0], args[1:]) },
+			"  ringleader run --nproc 2 --fault kill:worker:1@20 train.py\n  ringleader run --resume job-abcdefghij train.py",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			end := r.local.findOrigins(cmd.Context())
+			return end(r.runScript(cmd, args[0], args[1:]))
+		},
 	}
 	f, l := cmd.Flags(), &r.local
 	f.SetInterspersed(false)
@@ -58,6 +67,8 @@ that "ringleader local" leaves.`,
 	f.IntVar(&l.Workers, "workers", 0, "N: workers to start, which changes no bit (default: one for each process of the trainer)")
 	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: that of a worker)")
 	f.StringArrayVar(&l.faults, "fault", nil, "FAULT: inject a fault, such as kill:worker:1@20 (repeatable)")
+	addResumeFlags(cmd, &l.Resume, &l.Fork, &l.Names.FromScratch)
+	l.cluster.registerFlags(cmd)
 	return cmd
 }
 
@@ -65,12 +76,24 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 	ctx, l := cmd.Context(), &r.local
 	outline, err := r.outlineScript(script, args)
 	if err != nil {
+		return cmp.Or(l.Missing, err)
+	}
+	trained, err := r.findTrained(ctx)
+	if err != nil {
 		return err
 	}
-	if err := r.findRun(ctx, outline); err != nil {
-		return exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: %w", l.Dir, err))
+	resumes := l.Resume != ""
+	if trained == nil {
+		if err := r.checkDir(ctx, outline); err != nil {
+			return exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: %w", l.Dir, err))
+		}
+		if r.hasCheckpoint(ctx) {
+			resumes = true
+		} else if l.Missing != nil {
+			return l.Missing
+		}
 	}
-	driver, derived, err := r.startDriver(ctx, outline, os.Stdout, l.Resume != "")
+	driver, derived, err := r.startDriver(ctx, outline, os.Stdout, resumes)
 	if err != nil {
 		return err
 	}
@@ -78,24 +101,36 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 	if derived.GPUs != "" {
 		defer r.useGPUs(derived.GPUs)()
 	}
-	if err := r.openJob(ctx, derived); err != nil {
+	if trained != nil {
+		if err := r.checkTrained(ctx, derived, trained, cmd.ErrOrStderr()); err != nil {
+			return err
+		}
+		return r.finishScript(cmd, driver, trained.URL, trained.Manifest.Step, l.Names.ResumeName)
+	}
+	show := newDisplay(cmd.ErrOrStderr())
+	if err := r.openJob(ctx, derived, show); err != nil {
 		return err
 	}
 	w := &l.Job.What
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s trains as %s, with %d x %d examples a step\n", script, filepath.Join(l.Dir, scriptJob), w.Shards, w.UsersPerShard)
-	report, err := l.runLoaded(ctx, newDisplay(cmd.ErrOrStderr()))
+	report, err := l.runLoaded(ctx, show)
 	if err != nil {
 		return fmt.Errorf("%w; the rest of %s has not run, and the same command resumes", err, script)
 	}
 	if err := printSummary(cmd.ErrOrStderr(), *report, true); err != nil {
 		return err
 	}
-	result, err := r.listResult(cmd, report)
+	return r.finishScript(cmd, driver, report.Checkpoint, report.Steps, l.Dir)
+}
+
+// finishScript runs the code after fit with the last checkpoint of a run.
+func (r *runFlags) finishScript(cmd *cobra.Command, driver *program.Driver, last string, step ringleader.Step, run string) error {
+	result, err := r.listResult(cmd, last, step)
 	if err == nil {
-		err = withScriptCode(ctx, driver.Finish(result))
+		err = withScriptCode(cmd.Context(), driver.Finish(result))
 	}
 	if err != nil {
-		return fmt.Errorf("%w; the trained model is in %s", err, l.Dir)
+		return fmt.Errorf("%w; the trained model is in %s, and --resume %[2]s runs a corrected script with it", err, run)
 	}
 	return nil
 }
@@ -125,13 +160,12 @@ func (r *runFlags) outlineScript(script string, args []string) (job.Spec, error)
 	return spec, cmp.Or(errFile, errHere, err)
 }
 
-// findRun makes the job resume if its directory has a checkpoint. It refuses that of another
-// command before the script runs, since the script may overwrite its outputs.
-func (r *runFlags) findRun(ctx context.Context, outline job.Spec) error {
+// checkDir refuses the directory of another command before the script runs, since the script may
+// overwrite its outputs.
+func (r *runFlags) checkDir(ctx context.Context, outline job.Spec) error {
 	l := &r.local
 	l.jobFile = filepath.Join(l.Dir, scriptJob)
-	entries, err := os.ReadDir(l.Dir)
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), atomicfile.TempPrefix) })
+	entries, err := cluster.ListFiles(l.Dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
 		return nil
 	}
@@ -155,53 +189,74 @@ func (r *runFlags) findRun(ctx context.Context, outline job.Spec) error {
 		return fmt.Errorf("has a run with another script, other arguments or another --nproc, as %s shows; "+
 			"want that command, which resumes it, or another --dir", l.jobFile)
 	}
-	l.Resume = storeURL
+	r.hasRun = true
 	return nil
 }
 
+// hasCheckpoint tells whether the job may continue from its store, which meets the script's own
+// wish to resume.
+func (r *runFlags) hasCheckpoint(ctx context.Context) bool {
+	has := r.hasRun
+	if store := backends.FindAssignedStore(r.set); !has && store != "" {
+		if !place.IsAbsolute(store) {
+			store = filepath.Join(r.local.Dir, store)
+		}
+		has, _ = opener.HasCheckpoint(ctx, store) // opening the job reports an error
+	}
+	return has && !r.local.Names.FromScratch
+}
+
+func (r *runFlags) parseJob(derived program.Derived) error {
+	dir, err := filepath.Abs(r.local.Dir)
+	if err == nil {
+		r.local.Job, err = job.Parse(derived.Job, dir)
+	}
+	return exitcode.With(exitcode.Input, err)
+}
+
+// checkExamples compares the training examples of the script with those of its opened job.
+func checkExamples(opened *program.Description, derived program.Derived, file string) error {
+	if opened == nil || opened.Sampled == derived.Examples {
+		return nil
+	}
+	return exitcode.With(exitcode.Input, fmt.Errorf("%s has other training examples in each process, so it might test on trained ones; "+
+		"want a seed for each generator of its own", filepath.Base(file)))
+}
+
 // openJob opens the derived job as a worker will. It writes the job file only if the job can run.
-func (r *runFlags) openJob(ctx context.Context, derived program.Derived) error {
+func (r *runFlags) openJob(ctx context.Context, derived program.Derived, show *progress.Display) error {
 	l := &r.local
-	dir, err := filepath.Abs(l.Dir)
-	if err != nil {
+	if err := r.parseJob(derived); err != nil {
 		return err
 	}
-	spec, err := job.Parse(derived.Job, dir)
-	if err != nil {
-		return exitcode.With(exitcode.Input, err)
+	l.OwnsDir = !r.hasRun
+	err := l.OpenJob(ctx, opener, show)
+	if err != nil && l.Program != nil && r.hasRun && l.Resume == "" {
+		err = fmt.Errorf("--dir %s has a run that this command cannot resume; want the script and the data as they were, or another --dir. "+
+			"If its training is complete, --resume %[1]s runs the code after it (%w)", l.Dir, err)
 	}
-	resuming := opener
-	resuming.Resumed = l.Resume
-	m, err := resuming.PinData(ctx, &spec)
-	if err != nil {
+	if err := cmp.Or(checkExamples(l.Program, derived, l.Job.What.Program.File), err); err != nil {
 		return err
 	}
-	l.Job, l.Program, l.Notes = spec, backends.DescribeProgram(m), m.Notes()
-	if l.Program.Sampled != derived.Examples {
-		return exitcode.With(exitcode.Input, fmt.Errorf("%s has other training examples in each process, so it might test on trained ones; "+
-			"want a seed for each generator of its own", filepath.Base(spec.What.Program.File)))
-	}
-	if _, err := opener.FindResume(ctx, spec, l.Resume, false, os.Stderr); err != nil {
-		return fmt.Errorf("--dir %s has a run that this command cannot resume; want the script and the data as they were, or another --dir (%w)", l.Dir, err)
-	}
-	l.Coordinators, l.Workers, l.OwnsDir = 1, cmp.Or(l.Workers, spec.What.Program.Processes), true
+	l.Coordinators, l.Workers, l.OwnsDir = 1, cmp.Or(l.Workers, l.Job.What.Program.Processes), true
 	if err := atomicfile.MkdirAll(l.Dir, 0o777); err != nil {
 		return exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}
 	if err := atomicfile.WriteFile(l.jobFile, derived.Job, 0o666); err != nil {
 		return err
 	}
-	notes, err := checkInputs(l.Dir, l.Program.Files, l.Resume != "")
+	notes, err := checkInputs(l.Dir, l.Program.Files, r.hasRun && !l.Names.FromScratch)
 	l.Notes = append(l.Notes, notes...)
 	return err
 }
 
 // listResult returns the job's last checkpoint, and those that it keeps for their scores.
-func (r *runFlags) listResult(cmd *cobra.Command, report *cluster.Report) (program.Result, error) {
+func (r *runFlags) listResult(cmd *cobra.Command, last string, step ringleader.Step) (program.Result, error) {
 	ctx, how := cmd.Context(), &r.local.Job.How
-	result, urls := program.Result{Last: report.Steps}, map[ringleader.Step]string{}
-	if how.Checkpoint.Best != (job.Best{}) {
-		store, _, err := opener.OpenRun(ctx, cmp.Or(how.Store, r.local.Dir))
+	result, urls := program.Result{Last: step}, map[ringleader.Step]string{}
+	if how.Checkpoint.Best != (job.Best{}) && checkpoints.IsDir(last) {
+		// A renamed copy has no others beside it.
+		store, _, err := opener.OpenRun(ctx, last)
 		if err != nil {
 			return result, err
 		}
@@ -217,7 +272,7 @@ func (r *runFlags) listResult(cmd *cobra.Command, report *cluster.Report) (progr
 			result.Scores = append(result.Scores, max(-math.MaxFloat64, min(f.Value, math.MaxFloat64)))
 		}
 	}
-	urls[result.Last] = report.Checkpoint
+	urls[result.Last] = last
 	result.Load = func(step ringleader.Step) (*checkpoints.State, error) {
 		c, err := opener.LoadCheckpoint(ctx, urls[step], cmd.ErrOrStderr())
 		if err != nil {

@@ -17,8 +17,9 @@ const runValue = "RUN"
 // aboutRuns explains runValue in the help of each command that takes one.
 const aboutRuns = `A RUN is the id or key of a job, the directory of "ringleader local", or a store:
 a path, file:///PATH or s3://BUCKET/PREFIX. RUN/step-00000300-1234abcd names one of its
-checkpoints, and RUN/step-best the best one; the default is the newest. If this machine
-cannot read the store of your job, the coordinators read it for you.`
+checkpoints, and RUN/step-best the best one; the default is the newest. A renamed copy of
+a checkpoint, or a link to one, is a RUN too. If this machine cannot read the store of
+your job, the coordinators read it for you.`
 
 // followsRuns is the annotation of a command that switches to the newer checkpoints of a run.
 const followsRuns = "follows runs"

@@ -1,7 +1,16 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
 const startUsage = "RUN: take the first weights from this run or checkpoint; the job begins at step 0, with a schedule of its own"
@@ -14,4 +23,58 @@ func appendStart(set *[]string, place string) (err error) {
 	}
 	*set = append(*set, "what.start.from="+place)
 	return err
+}
+
+// allowStoredJob lets --resume take the place of a command's argument FILE.
+func allowStoredJob(cmd *cobra.Command) {
+	addProgramsFlag(cmd)
+	check := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 && cmd.Flags().Lookup("resume").Value.String() != "" {
+			return nil
+		}
+		return check(cmd, args)
+	}
+}
+
+// findOrigin is findRun for --resume or --start-from. A run that continues needs its source no
+// more, so a failure is only added to missing.
+func (c *connection) findOrigin(ctx context.Context, flag, name string, missing *error) foundRun {
+	run, err := c.findRun(ctx, name)
+	if err != nil {
+		*missing = cmp.Or(*missing, fmt.Errorf("--%s %s: %w", flag, name, err))
+		return foundRun{url: name, opener: opener}
+	}
+	return run
+}
+
+// findOrigins replaces the names of a local run's sources by URLs that opener can read. The caller
+// passes the command's error through end.
+func (l *localFlags) findOrigins(ctx context.Context) (end func(error) error) {
+	conn, before := l.cluster.connect(), opener.MoreRelayed
+	var unknown error
+	resolve := func(flag, name string) string {
+		run := conn.findOrigin(ctx, flag, name, &l.Missing)
+		if unknown = errors.Join(unknown, run.missing); run.isRelayed() {
+			opener.MoreRelayed = append(opener.MoreRelayed, run.opener.Relayed)
+		}
+		url, err := run.findNewest()
+		if err != nil {
+			l.Missing = cmp.Or(l.Missing, fmt.Errorf("--%s %s: %w", flag, name, err))
+		}
+		return cmp.Or(url, name)
+	}
+	l.Names.ResumeName, l.Names.StartName = l.Resume, l.start
+	l.Resume, l.start = resolve("resume", l.Resume), resolve("start-from", l.start)
+	if len(opener.MoreRelayed) > 0 {
+		l.Missing = cmp.Or(l.Missing, exitcode.With(exitcode.Input, fmt.Errorf(
+			"the workers of this machine cannot read %s; want access to that store, or `ringleader job submit`", opener.MoreRelayed[0].URL())))
+	}
+	return func(err error) error {
+		conn.close()
+		if opener.MoreRelayed = before; unknown != nil && errors.Is(err, fs.ErrNotExist) {
+			return unknown
+		}
+		return err
+	}
 }

@@ -152,7 +152,7 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 		confined.EnvironmentsSize = w.cacheGiB << 30
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
-	cfg.CheckStore, cfg.LearnStores = confined.CheckStore, hideStores(confined.Sandbox)
+	cfg.CheckStore, cfg.ChooseStart, cfg.LearnStores = confined.CheckStore, confined.PinStart, hideStores(confined.Sandbox)
 	cfg.Private, cfg.MeasureUsage = w.listPrivate(), sandbox.MeasureUsage
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err

@@ -83,11 +83,13 @@ func (r *reconciler) startJob(c *claim) {
 		r.noteWaiting(c, len(members))
 	case r.settling && len(members) < min(c.maxSize(), c.share.limit-c.share.used):
 		r.noteReason(c, history.WaitsForNewLeader())
+	case r.askForStart(c, members):
 	case !r.provePaths(c, members):
 		r.noteReason(c, history.WaitsForProbes())
 	default:
 		slices.Sort(members)
 		if g := r.newGeneration(c, members); !r.askToBuild(c, g, members) && !r.askOtherVersions(c, g, members) && !r.askAfterRefusals(c, g, members) {
+			r.noteBlindStart(c, members)
 			resumeFromStore(c, g)
 			g.Restarts = r.carryRestarts(c)
 			r.createGeneration(c, g, history.Started(describeStart(c, g, members)))

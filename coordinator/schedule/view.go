@@ -105,6 +105,7 @@ type Worker struct {
 	Limits       Limits // the built-in jobs that it cannot train
 	Probes       bool   // it can probe paths, as versions from 0.8 on can
 	OtherVersion bool   // than the leader's
+	ChoosesStart bool   // it can look for an earlier attempt in a job's store
 	Accepted     string // the last job for which the worker has prepared without an error
 }
 

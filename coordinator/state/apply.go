@@ -62,6 +62,8 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		})
 	case *logpb.Command_DataPinned:
 		return s.editJob(c.DataPinned.JobId, func(j *logpb.Job, r *Result) error { return s.pinData(j, r, at, c.DataPinned) })
+	case *logpb.Command_StartChosen:
+		return s.editJob(c.StartChosen.JobId, func(j *logpb.Job, r *Result) error { return recordStart(j, r, c.StartChosen) })
 	case *logpb.Command_JobRetried:
 		return s.editJob(c.JobRetried.JobId, func(j *logpb.Job, r *Result) error {
 			return s.retryJob(j, r, at, c.JobRetried.Person)
@@ -188,7 +190,7 @@ func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result
 		Id: c.JobId, Key: c.Key, Spec: c.Spec, Demand: proto.CloneOf(c.Demand), ResumeUrl: c.ResumeUrl,
 		ResumeStep:     c.ResumeStep,
 		SubmittedIndex: index, SubmittedMs: at.ms, State: logpb.JobState_JOB_STATE_QUEUED, Reason: "queued",
-		Owner: BoundText(c.Owner), Earlier: lastN(c.Earlier, MaxCheckpoints),
+		Owner: BoundText(c.Owner), Earlier: lastN(c.Earlier, MaxCheckpoints), Start: proto.CloneOf(c.Start),
 	}
 	addEvent(j, at, history.Submitted(c.Owner))
 	if old != nil {

@@ -142,7 +142,7 @@ func archivedJob(j *logpb.Job) *logpb.Job {
 	sum := sha256.Sum256(j.Spec)
 	return &logpb.Job{
 		Id: j.Id, Key: j.Key, SpecSha256: sum[:], ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep,
-		Owner: j.Owner, Request: j.Request,
+		Owner: j.Owner, Request: j.Request, Start: archivedStart(j.Start),
 		Demand: &logpb.Demand{
 			Name: j.Demand.Name, JobDigest: j.Demand.JobDigest, Store: j.Demand.Store, Steps: j.Demand.Steps,
 		},

@@ -57,6 +57,9 @@ func (s *State) pinData(j *logpb.Job, r *Result, at stamp, c *logpb.DataPinned) 
 	sum := sha256.Sum256(j.Spec)
 	j.Request = &logpb.Request{SpecSha256: sum[:], ResumeUrl: j.ResumeUrl}
 	j.Spec, j.ChangedSpec, j.Demand, j.ResumeUrl, j.ResumeStep = c.Spec, nil, proto.CloneOf(d), c.ResumeUrl, c.ResumeStep
+	if j.Start != nil {
+		j.Start.Continues = c.Continues
+	}
 	addEvent(j, at, history.DataRead(c.WorkerId, d.JobDigest))
 	return nil
 }

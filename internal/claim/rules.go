@@ -52,8 +52,11 @@ func (f Found) CheckWriting(p Person) error {
 // CheckReading returns an error unless the person may have the store's files. These may contain
 // the weights of any ancestor.
 func (f Found) CheckReading(p Person) error {
-	if p.Limited && f.Damaged || !p.MayRead(f.Holder) {
+	if p.Limited && f.Damaged {
 		return f.refuse(p)
+	}
+	if !p.MayRead(f.Holder) {
+		return fmt.Errorf("%w; %s", f.refuse(p), AdviseSharing(f.Holder))
 	}
 	if i := slices.IndexFunc(f.Ancestors, func(h Holder) bool { return !p.MayRead(h) }); i >= 0 {
 		return fmt.Errorf("%w: job %s in store %s began with a checkpoint that belongs to %q; the token is of %q",
@@ -77,6 +80,15 @@ func (f Found) refuse(p Person) error {
 			ErrForeign, f.Place.Join(FileName))
 	}
 	return fmt.Errorf("%w: store %s of job %.100s belongs to %.100q; the token is of %q", ErrForeign, f.Place, f.Job, f.Owner, p.Name)
+}
+
+// AdviseSharing says how the holder of a job can let others read and resume it.
+func AdviseSharing(h Holder) string {
+	const orCopy = "copy a checkpoint to a place outside of --stores"
+	if h.Queue == "" {
+		return "to share it, its owner can resume it in a queue with `queue set QUEUE --share`, or " + orCopy
+	}
+	return fmt.Sprintf("to share it, an administrator can run `queue set %.100q --share` and issue you a token for that queue, or its owner can %s", h.Queue, orCopy)
 }
 
 // AddAncestors returns the ancestors of an owner's store with more of them, each once.

@@ -190,3 +190,10 @@ func ordinal(n int) string {
 	}
 	return strconv.Itoa(n) + suffix
 }
+
+// WaitsForStart says that a worker looks for an earlier attempt of the job.
+func WaitsForStart(worker string) Line {
+	l := waiting(CauseData, "worker "+worker+" looks for checkpoints in the job's store")
+	l.Worker = worker
+	return l
+}

@@ -42,7 +42,7 @@ func Of(w job.What, resumeURL string, step ringleader.Step) job.Pin {
 func Report(p job.Pin, m *rpcpb.Prepared) {
 	m.Examples, m.Joint, m.UsesEpochs = int64(p.Examples), p.Joint, p.UsesEpochs
 	m.StreamVersion, m.GradientVersion = int32(p.StreamVersion), int32(p.GradientVersion)
-	m.ResumeUrl, m.ResumeStep = p.ResumeURL, int64(p.ResumeStep)
+	m.ResumeUrl, m.ResumeStep, m.Continues = p.ResumeURL, int64(p.ResumeStep), p.Continues
 	for _, t := range listTexts(new(job.What), &p, m) {
 		*t.message = *t.pin
 	}

@@ -183,6 +183,7 @@ type Command struct {
 	//	*Command_CheckpointsFound
 	//	*Command_VersionAgreed
 	//	*Command_JobMoved
+	//	*Command_StartChosen
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -500,6 +501,15 @@ func (x *Command) GetJobMoved() *JobMoved {
 	return nil
 }
 
+func (x *Command) GetStartChosen() *StartChosen {
+	if x != nil {
+		if x, ok := x.Command.(*Command_StartChosen); ok {
+			return x.StartChosen
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -620,6 +630,10 @@ type Command_JobMoved struct {
 	JobMoved *JobMoved `protobuf:"bytes,81,opt,name=job_moved,json=jobMoved,proto3,oneof"`
 }
 
+type Command_StartChosen struct {
+	StartChosen *StartChosen `protobuf:"bytes,90,opt,name=start_chosen,json=startChosen,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -678,6 +692,8 @@ func (*Command_VersionAgreed) isCommand_Command() {}
 
 func (*Command_JobMoved) isCommand_Command() {}
 
+func (*Command_StartChosen) isCommand_Command() {}
+
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
 type JobSubmitted struct {
@@ -701,6 +717,7 @@ type JobSubmitted struct {
 	// when all of them know it.
 	Replaces      string `protobuf:"bytes,12,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	OwnKey        bool   `protobuf:"varint,13,opt,name=own_key,json=ownKey,proto3" json:"own_key,omitempty"` // other people's jobs with the key do not count; set only as replaces is
+	Start         *Start `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`                  // set only as replaces is
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -824,6 +841,13 @@ func (x *JobSubmitted) GetOwnKey() bool {
 		return x.OwnKey
 	}
 	return false
+}
+
+func (x *JobSubmitted) GetStart() *Start {
+	if x != nil {
+		return x.Start
+	}
+	return nil
 }
 
 // Demand has the fields of the spec that decide when a job is placed and when it ends. The leader
@@ -1122,6 +1146,7 @@ type DataPinned struct {
 	ResumeStep    int64                  `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
 	WorkerId      string                 `protobuf:"bytes,6,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // that read the data
 	Changes       int32                  `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`                  // as Job.changes when the spec was completed
+	Continues     bool                   `protobuf:"varint,90,opt,name=continues,proto3" json:"continues,omitempty"`             // see Start
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1203,6 +1228,13 @@ func (x *DataPinned) GetChanges() int32 {
 		return x.Changes
 	}
 	return 0
+}
+
+func (x *DataPinned) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
 }
 
 // JobControlled records that a user pauses, resumes, cancels or keeps a job.
@@ -2832,6 +2864,7 @@ type Job struct {
 	MayMove       bool          `protobuf:"varint,80,opt,name=may_move,json=mayMove,proto3" json:"may_move,omitempty"`          // a person allows a JobMoved, until the job trains, pauses or ends
 	MovedAfter    uint64        `protobuf:"varint,81,opt,name=moved_after,json=movedAfter,proto3" json:"moved_after,omitempty"` // the last generation before the newest JobMoved
 	BeganAfter    uint64        `protobuf:"varint,90,opt,name=began_after,json=beganAfter,proto3" json:"began_after,omitempty"` // the last generation before the job, without a step, began in another class
+	Start         *Start        `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                              // absent if a version before 0.9 has admitted the job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3125,6 +3158,13 @@ func (x *Job) GetBeganAfter() uint64 {
 	return 0
 }
 
+func (x *Job) GetStart() *Start {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
 // Outcome is what the state keeps of the spec and the histories of an archived job.
 type Outcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3243,7 +3283,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x13logpb/upgrade.proto\"\x95\x11\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x11logpb/start.proto\x1a\x13logpb/upgrade.proto\"\xda\x11\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -3281,8 +3321,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x0erights_renewed\x18< \x01(\v2 .ringleader.log.v1.RightsRenewedH\x00R\rrightsRenewed\x12R\n" +
 	"\x11checkpoints_found\x18= \x01(\v2#.ringleader.log.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x12I\n" +
 	"\x0eversion_agreed\x18P \x01(\v2 .ringleader.log.v1.VersionAgreedH\x00R\rversionAgreed\x12:\n" +
-	"\tjob_moved\x18Q \x01(\v2\x1b.ringleader.log.v1.JobMovedH\x00R\bjobMovedB\t\n" +
-	"\acommand\"\x94\x03\n" +
+	"\tjob_moved\x18Q \x01(\v2\x1b.ringleader.log.v1.JobMovedH\x00R\bjobMoved\x12C\n" +
+	"\fstart_chosen\x18Z \x01(\v2\x1e.ringleader.log.v1.StartChosenH\x00R\vstartChosenB\t\n" +
+	"\acommand\"\xc4\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3300,7 +3341,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
-	"\aown_key\x18\r \x01(\bR\x06ownKey\"\xcf\a\n" +
+	"\aown_key\x18\r \x01(\bR\x06ownKey\x12.\n" +
+	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xcf\a\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3341,7 +3383,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\x01\n" +
 	"\n" +
 	"DataPinned\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
@@ -3352,7 +3394,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vresume_step\x18\x05 \x01(\x03R\n" +
 	"resumeStep\x12\x1b\n" +
 	"\tworker_id\x18\x06 \x01(\tR\bworkerId\x12\x18\n" +
-	"\achanges\x18\a \x01(\x05R\achanges\"\xc0\x01\n" +
+	"\achanges\x18\a \x01(\x05R\achanges\x12\x1c\n" +
+	"\tcontinues\x18Z \x01(\bR\tcontinues\"\xc0\x01\n" +
 	"\rJobControlled\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x124\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x1c.ringleader.log.v1.JobActionR\x06action\x12\x16\n" +
@@ -3487,7 +3530,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
 	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\x12\x1f\n" +
 	"\vlog_version\x18P \x01(\x05R\n" +
-	"logVersion\"\xc6\v\n" +
+	"logVersion\"\xf6\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3532,7 +3575,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vmoved_after\x18Q \x01(\x04R\n" +
 	"movedAfter\x12\x1f\n" +
 	"\vbegan_after\x18Z \x01(\x04R\n" +
-	"beganAfter\"\x8d\x01\n" +
+	"beganAfter\x12.\n" +
+	"\x05start\x18[ \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +
@@ -3614,20 +3658,22 @@ var file_logpb_log_proto_goTypes = []any{
 	(*RightsRenewed)(nil),       // 37: ringleader.log.v1.RightsRenewed
 	(*VersionAgreed)(nil),       // 38: ringleader.log.v1.VersionAgreed
 	(*JobMoved)(nil),            // 39: ringleader.log.v1.JobMoved
-	(*Checkpoint)(nil),          // 40: ringleader.log.v1.Checkpoint
-	(*Admission)(nil),           // 41: ringleader.log.v1.Admission
-	(*Worker)(nil),              // 42: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 43: ringleader.log.v1.Generation
-	(*Metric)(nil),              // 44: ringleader.log.v1.Metric
-	(*Mark)(nil),                // 45: ringleader.log.v1.Mark
-	(*Detail)(nil),              // 46: ringleader.log.v1.Detail
-	(*Dispute)(nil),             // 47: ringleader.log.v1.Dispute
-	(*Queue)(nil),               // 48: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 49: ringleader.log.v1.Secret
-	(*Retired)(nil),             // 50: ringleader.log.v1.Retired
-	(*Event)(nil),               // 51: ringleader.log.v1.Event
-	(*Score)(nil),               // 52: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 53: ringleader.log.v1.Extremes
+	(*StartChosen)(nil),         // 40: ringleader.log.v1.StartChosen
+	(*Checkpoint)(nil),          // 41: ringleader.log.v1.Checkpoint
+	(*Start)(nil),               // 42: ringleader.log.v1.Start
+	(*Admission)(nil),           // 43: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 44: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 45: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 46: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 47: ringleader.log.v1.Mark
+	(*Detail)(nil),              // 48: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 49: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 50: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 51: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 52: ringleader.log.v1.Retired
+	(*Event)(nil),               // 53: ringleader.log.v1.Event
+	(*Score)(nil),               // 54: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 55: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3659,58 +3705,61 @@ var file_logpb_log_proto_depIdxs = []int32{
 	9,  // 26: ringleader.log.v1.Command.checkpoints_found:type_name -> ringleader.log.v1.CheckpointsFound
 	38, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
 	39, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
-	4,  // 29: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	40, // 30: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	33, // 31: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	41, // 32: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	4,  // 33: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 34: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 35: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	40, // 36: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	42, // 37: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	43, // 38: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	40, // 39: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	40, // 40: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	44, // 41: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	45, // 42: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 43: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	46, // 44: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	46, // 45: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	46, // 46: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	46, // 47: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	44, // 48: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	34, // 49: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	30, // 50: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	47, // 51: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	30, // 52: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	42, // 53: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	28, // 54: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	48, // 55: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	26, // 56: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	49, // 57: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	4,  // 58: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 59: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 60: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	45, // 61: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	43, // 62: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	40, // 63: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	50, // 64: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	51, // 65: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	52, // 66: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	47, // 67: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	40, // 68: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	32, // 69: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	44, // 70: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	31, // 71: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	53, // 72: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	40, // 73: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	40, // 74: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	40, // 75: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	40, // 29: ringleader.log.v1.Command.start_chosen:type_name -> ringleader.log.v1.StartChosen
+	4,  // 30: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	41, // 31: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	42, // 32: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
+	33, // 33: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	43, // 34: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	4,  // 35: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 36: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 37: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	41, // 38: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	44, // 39: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	45, // 40: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	41, // 41: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	41, // 42: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	46, // 43: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	47, // 44: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 45: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	48, // 46: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	48, // 47: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	48, // 48: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	48, // 49: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	46, // 50: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	34, // 51: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	30, // 52: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	49, // 53: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	30, // 54: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	44, // 55: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	28, // 56: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	50, // 57: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	26, // 58: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	51, // 59: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	4,  // 60: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 61: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 62: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	47, // 63: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	45, // 64: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	41, // 65: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	52, // 66: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	53, // 67: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	54, // 68: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	49, // 69: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	41, // 70: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	32, // 71: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	46, // 72: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	31, // 73: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	55, // 74: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	41, // 75: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	42, // 76: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
+	41, // 77: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	41, // 78: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	79, // [79:79] is the sub-list for method output_type
+	79, // [79:79] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -3723,6 +3772,7 @@ func file_logpb_log_proto_init() {
 	file_logpb_record_proto_init()
 	file_logpb_score_proto_init()
 	file_logpb_secret_proto_init()
+	file_logpb_start_proto_init()
 	file_logpb_upgrade_proto_init()
 	file_logpb_log_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_JobSubmitted)(nil),
@@ -3754,6 +3804,7 @@ func file_logpb_log_proto_init() {
 		(*Command_CheckpointsFound)(nil),
 		(*Command_VersionAgreed)(nil),
 		(*Command_JobMoved)(nil),
+		(*Command_StartChosen)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -875,8 +875,9 @@ type SubmitJobRequest struct {
 	Reopen bool `protobuf:"varint,11,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	// The checkpoints that the caller or ChooseCheckpoint has chosen for resume_url and
 	// what.start.from. Without one, the leader chooses.
-	Sources       []*Source `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
-	Local         bool      `protobuf:"varint,13,opt,name=local,proto3" json:"local,omitempty"` // the caller runs the cluster for this one job, which leaves no claim in its store
+	Sources       []*Source     `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
+	Local         bool          `protobuf:"varint,13,opt,name=local,proto3" json:"local,omitempty"` // the caller runs the cluster for this one job, which leaves no claim in its store
+	Start         *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -995,6 +996,152 @@ func (x *SubmitJobRequest) GetLocal() bool {
 	return false
 }
 
+func (x *SubmitJobRequest) GetStart() *StartRequest {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+// StartRequest identifies the run that a submission asks for. If the job's store has an earlier
+// attempt at that run, the job continues it. Versions before 0.9 ignore the message.
+type StartRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ResumeName    string                 `protobuf:"bytes,1,opt,name=resume_name,json=resumeName,proto3" json:"resume_name,omitempty"`     // --resume as the user gave it; empty: its URL
+	StartName     string                 `protobuf:"bytes,2,opt,name=start_name,json=startName,proto3" json:"start_name,omitempty"`        // the same for what.start.from
+	FromScratch   bool                   `protobuf:"varint,3,opt,name=from_scratch,json=fromScratch,proto3" json:"from_scratch,omitempty"` // begin a new run, whatever the store has
+	Key           string                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                     // of the job; only the leader sets it
+	Continues     bool                   `protobuf:"varint,5,opt,name=continues,proto3" json:"continues,omitempty"`                        // the caller has found such an attempt, so the job needs no source
+	Origin        []byte                 `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`                               // origin.json of the run, with continues or SubmitJobRequest.local
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartRequest) Reset() {
+	*x = StartRequest{}
+	mi := &file_rpcpb_job_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartRequest) ProtoMessage() {}
+
+func (x *StartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_job_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartRequest.ProtoReflect.Descriptor instead.
+func (*StartRequest) Descriptor() ([]byte, []int) {
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *StartRequest) GetResumeName() string {
+	if x != nil {
+		return x.ResumeName
+	}
+	return ""
+}
+
+func (x *StartRequest) GetStartName() string {
+	if x != nil {
+		return x.StartName
+	}
+	return ""
+}
+
+func (x *StartRequest) GetFromScratch() bool {
+	if x != nil {
+		return x.FromScratch
+	}
+	return false
+}
+
+func (x *StartRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *StartRequest) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
+}
+
+func (x *StartRequest) GetOrigin() []byte {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+// StartChoice is a worker's answer to a StartRequest.
+type StartChoice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Origin        []byte                 `protobuf:"bytes,1,opt,name=origin,proto3" json:"origin,omitempty"`   // origin.json for the job's checkpoints; empty: unknown
+	Earlier       []*CheckpointInfo      `protobuf:"bytes,2,rep,name=earlier,proto3" json:"earlier,omitempty"` // as in SubmitJobRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartChoice) Reset() {
+	*x = StartChoice{}
+	mi := &file_rpcpb_job_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartChoice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartChoice) ProtoMessage() {}
+
+func (x *StartChoice) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_job_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartChoice.ProtoReflect.Descriptor instead.
+func (*StartChoice) Descriptor() ([]byte, []int) {
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *StartChoice) GetOrigin() []byte {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *StartChoice) GetEarlier() []*CheckpointInfo {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
 // Source is the checkpoint that stands for a run.
 type Source struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1006,7 +1153,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1165,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1178,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Source) GetRun() string {
@@ -1058,7 +1205,7 @@ type SubmitJobResponse struct {
 
 func (x *SubmitJobResponse) Reset() {
 	*x = SubmitJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1217,7 @@ func (x *SubmitJobResponse) String() string {
 func (*SubmitJobResponse) ProtoMessage() {}
 
 func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1230,7 @@ func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobResponse.ProtoReflect.Descriptor instead.
 func (*SubmitJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubmitJobResponse) GetJob() *JobInfo {
@@ -1114,7 +1261,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1273,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1286,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsRequest) GetLimit() int32 {
@@ -1192,7 +1339,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1204,7 +1351,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1217,7 +1364,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobFilter) GetName() string {
@@ -1267,7 +1414,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1426,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1439,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobInfo {
@@ -1333,7 +1480,7 @@ type JobCount struct {
 
 func (x *JobCount) Reset() {
 	*x = JobCount{}
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1492,7 @@ func (x *JobCount) String() string {
 func (*JobCount) ProtoMessage() {}
 
 func (x *JobCount) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1505,7 @@ func (x *JobCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCount.ProtoReflect.Descriptor instead.
 func (*JobCount) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JobCount) GetState() JobState {
@@ -1386,7 +1533,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1545,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1558,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetJobRequest) GetId() string {
@@ -1438,7 +1585,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1597,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1610,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetJobResponse) GetJob() *JobInfo {
@@ -1493,7 +1640,7 @@ type CurvePoint struct {
 
 func (x *CurvePoint) Reset() {
 	*x = CurvePoint{}
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1652,7 @@ func (x *CurvePoint) String() string {
 func (*CurvePoint) ProtoMessage() {}
 
 func (x *CurvePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1665,7 @@ func (x *CurvePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CurvePoint.ProtoReflect.Descriptor instead.
 func (*CurvePoint) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CurvePoint) GetStep() int64 {
@@ -1559,7 +1706,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1718,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1731,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -1610,7 +1757,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1769,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1782,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchJobResponse) GetJob() *JobInfo {
@@ -1655,7 +1802,7 @@ type ControlJobRequest struct {
 
 func (x *ControlJobRequest) Reset() {
 	*x = ControlJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1814,7 @@ func (x *ControlJobRequest) String() string {
 func (*ControlJobRequest) ProtoMessage() {}
 
 func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1827,7 @@ func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobRequest.ProtoReflect.Descriptor instead.
 func (*ControlJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ControlJobRequest) GetId() string {
@@ -1706,7 +1853,7 @@ type ControlJobResponse struct {
 
 func (x *ControlJobResponse) Reset() {
 	*x = ControlJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1865,7 @@ func (x *ControlJobResponse) String() string {
 func (*ControlJobResponse) ProtoMessage() {}
 
 func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1878,7 @@ func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobResponse.ProtoReflect.Descriptor instead.
 func (*ControlJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ControlJobResponse) GetJob() *JobInfo {
@@ -1752,7 +1899,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1764,7 +1911,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +1924,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeJobRequest) GetId() string {
@@ -1803,7 +1950,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1962,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1975,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ChangeJobResponse) GetJob() *JobInfo {
@@ -1853,7 +2000,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2012,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2025,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Queue) GetName() string {
@@ -1936,7 +2083,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2095,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2108,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Quota) GetDevice() string {
@@ -2002,7 +2149,7 @@ type ChangeQueueRequest struct {
 
 func (x *ChangeQueueRequest) Reset() {
 	*x = ChangeQueueRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2161,7 @@ func (x *ChangeQueueRequest) String() string {
 func (*ChangeQueueRequest) ProtoMessage() {}
 
 func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2174,7 @@ func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ChangeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChangeQueueRequest) GetQueue() *Queue {
@@ -2052,7 +2199,7 @@ type ChangeQueueResponse struct {
 
 func (x *ChangeQueueResponse) Reset() {
 	*x = ChangeQueueResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2211,7 @@ func (x *ChangeQueueResponse) String() string {
 func (*ChangeQueueResponse) ProtoMessage() {}
 
 func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2224,7 @@ func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ChangeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
 }
 
 type ListQueuesRequest struct {
@@ -2088,7 +2235,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2247,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2260,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{29}
 }
 
 type ListQueuesResponse struct {
@@ -2125,7 +2272,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2284,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2297,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -2169,7 +2316,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[29]
+	mi := &file_rpcpb_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2328,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[29]
+	mi := &file_rpcpb_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2341,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{29}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2213,7 +2360,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[30]
+	mi := &file_rpcpb_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2372,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[30]
+	mi := &file_rpcpb_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2385,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{30}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RetryJobResponse) GetJob() *JobInfo {
@@ -2270,7 +2417,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_rpcpb_job_proto_msgTypes[31]
+	mi := &file_rpcpb_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2429,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[31]
+	mi := &file_rpcpb_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2442,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{31}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Progress) GetJobId() string {
@@ -2468,7 +2615,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06result\x18\a \x01(\tR\x06result\"\xff\x02\n" +
+	"\x06result\x18\a \x01(\tR\x06result\"\xb6\x03\n" +
 	"\x10SubmitJobRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x1d\n" +
@@ -2485,7 +2632,20 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	" \x01(\bR\x04fork\x12\x16\n" +
 	"\x06reopen\x18\v \x01(\bR\x06reopen\x123\n" +
 	"\asources\x18\f \x03(\v2\x19.ringleader.rpc.v1.SourceR\asources\x12\x14\n" +
-	"\x05local\x18\r \x01(\bR\x05local\":\n" +
+	"\x05local\x18\r \x01(\bR\x05local\x125\n" +
+	"\x05start\x18Z \x01(\v2\x1f.ringleader.rpc.v1.StartRequestR\x05start\"\xb9\x01\n" +
+	"\fStartRequest\x12\x1f\n" +
+	"\vresume_name\x18\x01 \x01(\tR\n" +
+	"resumeName\x12\x1d\n" +
+	"\n" +
+	"start_name\x18\x02 \x01(\tR\tstartName\x12!\n" +
+	"\ffrom_scratch\x18\x03 \x01(\bR\vfromScratch\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x1c\n" +
+	"\tcontinues\x18\x05 \x01(\bR\tcontinues\x12\x16\n" +
+	"\x06origin\x18\x06 \x01(\fR\x06origin\"b\n" +
+	"\vStartChoice\x12\x16\n" +
+	"\x06origin\x18\x01 \x01(\fR\x06origin\x12;\n" +
+	"\aearlier\x18\x02 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\aearlier\":\n" +
 	"\x06Source\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -2613,7 +2773,7 @@ func file_rpcpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_rpcpb_job_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.rpc.v1.JobState
 	(JobAction)(0),              // 1: ringleader.rpc.v1.JobAction
@@ -2625,34 +2785,36 @@ var file_rpcpb_job_proto_goTypes = []any{
 	(*Event)(nil),               // 7: ringleader.rpc.v1.Event
 	(*Detail)(nil),              // 8: ringleader.rpc.v1.Detail
 	(*SubmitJobRequest)(nil),    // 9: ringleader.rpc.v1.SubmitJobRequest
-	(*Source)(nil),              // 10: ringleader.rpc.v1.Source
-	(*SubmitJobResponse)(nil),   // 11: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsRequest)(nil),     // 12: ringleader.rpc.v1.ListJobsRequest
-	(*JobFilter)(nil),           // 13: ringleader.rpc.v1.JobFilter
-	(*ListJobsResponse)(nil),    // 14: ringleader.rpc.v1.ListJobsResponse
-	(*JobCount)(nil),            // 15: ringleader.rpc.v1.JobCount
-	(*GetJobRequest)(nil),       // 16: ringleader.rpc.v1.GetJobRequest
-	(*GetJobResponse)(nil),      // 17: ringleader.rpc.v1.GetJobResponse
-	(*CurvePoint)(nil),          // 18: ringleader.rpc.v1.CurvePoint
-	(*WatchJobRequest)(nil),     // 19: ringleader.rpc.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),    // 20: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobRequest)(nil),   // 21: ringleader.rpc.v1.ControlJobRequest
-	(*ControlJobResponse)(nil),  // 22: ringleader.rpc.v1.ControlJobResponse
-	(*ChangeJobRequest)(nil),    // 23: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),   // 24: ringleader.rpc.v1.ChangeJobResponse
-	(*Queue)(nil),               // 25: ringleader.rpc.v1.Queue
-	(*Quota)(nil),               // 26: ringleader.rpc.v1.Quota
-	(*ChangeQueueRequest)(nil),  // 27: ringleader.rpc.v1.ChangeQueueRequest
-	(*ChangeQueueResponse)(nil), // 28: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesRequest)(nil),   // 29: ringleader.rpc.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),  // 30: ringleader.rpc.v1.ListQueuesResponse
-	(*RetryJobRequest)(nil),     // 31: ringleader.rpc.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),    // 32: ringleader.rpc.v1.RetryJobResponse
-	(*Progress)(nil),            // 33: ringleader.rpc.v1.Progress
+	(*StartRequest)(nil),        // 10: ringleader.rpc.v1.StartRequest
+	(*StartChoice)(nil),         // 11: ringleader.rpc.v1.StartChoice
+	(*Source)(nil),              // 12: ringleader.rpc.v1.Source
+	(*SubmitJobResponse)(nil),   // 13: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsRequest)(nil),     // 14: ringleader.rpc.v1.ListJobsRequest
+	(*JobFilter)(nil),           // 15: ringleader.rpc.v1.JobFilter
+	(*ListJobsResponse)(nil),    // 16: ringleader.rpc.v1.ListJobsResponse
+	(*JobCount)(nil),            // 17: ringleader.rpc.v1.JobCount
+	(*GetJobRequest)(nil),       // 18: ringleader.rpc.v1.GetJobRequest
+	(*GetJobResponse)(nil),      // 19: ringleader.rpc.v1.GetJobResponse
+	(*CurvePoint)(nil),          // 20: ringleader.rpc.v1.CurvePoint
+	(*WatchJobRequest)(nil),     // 21: ringleader.rpc.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),    // 22: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobRequest)(nil),   // 23: ringleader.rpc.v1.ControlJobRequest
+	(*ControlJobResponse)(nil),  // 24: ringleader.rpc.v1.ControlJobResponse
+	(*ChangeJobRequest)(nil),    // 25: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeJobResponse)(nil),   // 26: ringleader.rpc.v1.ChangeJobResponse
+	(*Queue)(nil),               // 27: ringleader.rpc.v1.Queue
+	(*Quota)(nil),               // 28: ringleader.rpc.v1.Quota
+	(*ChangeQueueRequest)(nil),  // 29: ringleader.rpc.v1.ChangeQueueRequest
+	(*ChangeQueueResponse)(nil), // 30: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesRequest)(nil),   // 31: ringleader.rpc.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),  // 32: ringleader.rpc.v1.ListQueuesResponse
+	(*RetryJobRequest)(nil),     // 33: ringleader.rpc.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),    // 34: ringleader.rpc.v1.RetryJobResponse
+	(*Progress)(nil),            // 35: ringleader.rpc.v1.Progress
 }
 var file_rpcpb_job_proto_depIdxs = []int32{
 	0,  // 0: ringleader.rpc.v1.JobInfo.state:type_name -> ringleader.rpc.v1.JobState
-	33, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
+	35, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
 	5,  // 2: ringleader.rpc.v1.JobInfo.generations:type_name -> ringleader.rpc.v1.GenerationInfo
 	6,  // 3: ringleader.rpc.v1.JobInfo.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
 	7,  // 4: ringleader.rpc.v1.JobInfo.events:type_name -> ringleader.rpc.v1.Event
@@ -2663,28 +2825,30 @@ var file_rpcpb_job_proto_depIdxs = []int32{
 	8,  // 9: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
 	8,  // 10: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
 	6,  // 11: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
-	10, // 12: ringleader.rpc.v1.SubmitJobRequest.sources:type_name -> ringleader.rpc.v1.Source
-	2,  // 13: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	0,  // 14: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
-	13, // 15: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
-	2,  // 16: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
-	15, // 17: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
-	0,  // 18: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
-	2,  // 19: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	18, // 20: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
-	2,  // 21: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	1,  // 22: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
-	2,  // 23: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	2,  // 24: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	26, // 25: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
-	25, // 26: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
-	25, // 27: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
-	2,  // 28: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	12, // 12: ringleader.rpc.v1.SubmitJobRequest.sources:type_name -> ringleader.rpc.v1.Source
+	10, // 13: ringleader.rpc.v1.SubmitJobRequest.start:type_name -> ringleader.rpc.v1.StartRequest
+	6,  // 14: ringleader.rpc.v1.StartChoice.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
+	2,  // 15: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	0,  // 16: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
+	15, // 17: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
+	2,  // 18: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
+	17, // 19: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
+	0,  // 20: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
+	2,  // 21: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	20, // 22: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
+	2,  // 23: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	1,  // 24: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
+	2,  // 25: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	2,  // 26: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	28, // 27: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
+	27, // 28: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
+	27, // 29: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
+	2,  // 30: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_job_proto_init() }
@@ -2699,7 +2863,7 @@ func file_rpcpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_job_proto_rawDesc), len(file_rpcpb_job_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1459,6 +1459,7 @@ type Register struct {
 	Forks          bool                   `protobuf:"varint,30,opt,name=forks,proto3" json:"forks,omitempty"`                                                                          // the worker knows Assign.fork
 	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`                                                                         // absent before version 0.8
 	Probes         bool                   `protobuf:"varint,81,opt,name=probes,proto3" json:"probes,omitempty"`                                                                        // the worker knows Probe, and serves PathService
+	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`                                        // the worker knows Prepare.start
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1594,6 +1595,13 @@ func (x *Register) GetLimits() *WorkerLimits {
 func (x *Register) GetProbes() bool {
 	if x != nil {
 		return x.Probes
+	}
+	return false
+}
+
+func (x *Register) GetChoosesStart() bool {
+	if x != nil {
+		return x.ChoosesStart
 	}
 	return false
 }
@@ -1972,24 +1980,26 @@ type Prepared struct {
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // empty: the worker is ready
 	// The answer to a Prepare with pin.
-	DataDigest      string `protobuf:"bytes,3,opt,name=data_digest,json=dataDigest,proto3" json:"data_digest,omitempty"`
-	ResumeUrl       string `protobuf:"bytes,4,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // step directory, or empty
-	ResumeStep      int64  `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
-	Examples        int64  `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"`                                       // what.program.examples
-	Numerics        string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`                                        // what.program.numerics
-	Shuffle         string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`                                          // what.program.shuffle
-	DataSample      string `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`                  // what.program.data_sample
-	Files           string `protobuf:"bytes,10,opt,name=files,proto3" json:"files,omitempty"`                                             // what.program.files
-	Packages        string `protobuf:"bytes,11,opt,name=packages,proto3" json:"packages,omitempty"`                                       // what.program.packages
-	Joint           bool   `protobuf:"varint,12,opt,name=joint,proto3" json:"joint,omitempty"`                                            // what.program.joint
-	UsesEpochs      bool   `protobuf:"varint,13,opt,name=uses_epochs,json=usesEpochs,proto3" json:"uses_epochs,omitempty"`                // what.program.uses_epochs
-	StreamVersion   int32  `protobuf:"varint,14,opt,name=stream_version,json=streamVersion,proto3" json:"stream_version,omitempty"`       // what.program.stream_version
-	GradientVersion int32  `protobuf:"varint,15,opt,name=gradient_version,json=gradientVersion,proto3" json:"gradient_version,omitempty"` // what.program.gradient_version
-	StartFrom       string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`                    // what.start.from
-	StartState      string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"`                 // what.start.state
-	Refused         bool   `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                                        // with error: the job may not use its places, on any worker
-	OwnFault        bool   `protobuf:"varint,80,opt,name=own_fault,json=ownFault,proto3" json:"own_fault,omitempty"`                      // with error: as LEFT_REASON_OWN_FAULT
-	Fork            bool   `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                              // as in Prepare; earlier versions ignore it there, and do not set it here
+	DataDigest      string       `protobuf:"bytes,3,opt,name=data_digest,json=dataDigest,proto3" json:"data_digest,omitempty"`
+	ResumeUrl       string       `protobuf:"bytes,4,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // step directory, or empty
+	ResumeStep      int64        `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
+	Examples        int64        `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"`                                       // what.program.examples
+	Numerics        string       `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`                                        // what.program.numerics
+	Shuffle         string       `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`                                          // what.program.shuffle
+	DataSample      string       `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`                  // what.program.data_sample
+	Files           string       `protobuf:"bytes,10,opt,name=files,proto3" json:"files,omitempty"`                                             // what.program.files
+	Packages        string       `protobuf:"bytes,11,opt,name=packages,proto3" json:"packages,omitempty"`                                       // what.program.packages
+	Joint           bool         `protobuf:"varint,12,opt,name=joint,proto3" json:"joint,omitempty"`                                            // what.program.joint
+	UsesEpochs      bool         `protobuf:"varint,13,opt,name=uses_epochs,json=usesEpochs,proto3" json:"uses_epochs,omitempty"`                // what.program.uses_epochs
+	StreamVersion   int32        `protobuf:"varint,14,opt,name=stream_version,json=streamVersion,proto3" json:"stream_version,omitempty"`       // what.program.stream_version
+	GradientVersion int32        `protobuf:"varint,15,opt,name=gradient_version,json=gradientVersion,proto3" json:"gradient_version,omitempty"` // what.program.gradient_version
+	StartFrom       string       `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`                    // what.start.from
+	StartState      string       `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"`                 // what.start.state
+	Refused         bool         `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                                        // with error: the job may not use its places, on any worker
+	OwnFault        bool         `protobuf:"varint,80,opt,name=own_fault,json=ownFault,proto3" json:"own_fault,omitempty"`                      // with error: as LEFT_REASON_OWN_FAULT
+	Fork            bool         `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                              // as in Prepare; earlier versions ignore it there, and do not set it here
+	Continues       bool         `protobuf:"varint,90,opt,name=continues,proto3" json:"continues,omitempty"`                                    // resume_url is of an earlier attempt, and not the requested origin
+	Start           *StartChoice `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                                             // answers a Prepare with start and without pin
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2162,6 +2172,20 @@ func (x *Prepared) GetFork() bool {
 		return x.Fork
 	}
 	return false
+}
+
+func (x *Prepared) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
+}
+
+func (x *Prepared) GetStart() *StartChoice {
+	if x != nil {
+		return x.Start
+	}
+	return nil
 }
 
 // AttachResponse is a message from the leader to a worker. The leader sends an assignment after the
@@ -2440,11 +2464,15 @@ type Prepare struct {
 	// The job was submitted by a caller that cannot read the data. The worker only checks the job
 	// against its data and its store, and reports the digest of the data and the checkpoint to
 	// resume from.
-	Pin           bool        `protobuf:"varint,4,opt,name=pin,proto3" json:"pin,omitempty"`
-	ResumeUrl     string      `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // with pin: a run or a checkpoint, or empty
-	Fork          bool        `protobuf:"varint,6,opt,name=fork,proto3" json:"fork,omitempty"`                           // with pin: resume_url may be of a job with another "what"
-	Clearance     *Clearance  `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
-	Secrets       *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	Pin       bool        `protobuf:"varint,4,opt,name=pin,proto3" json:"pin,omitempty"`
+	ResumeUrl string      `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // with pin: a run or a checkpoint, or empty
+	Fork      bool        `protobuf:"varint,6,opt,name=fork,proto3" json:"fork,omitempty"`                           // with pin: resume_url may be of a job with another "what"
+	Clearance *Clearance  `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
+	Secrets   *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	// The job's store may have an earlier attempt. Without pin, the worker only chooses where the job
+	// starts; resume_url, resume_step and fork then describe the requested origin.
+	Start         *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
+	ResumeStep    int64         `protobuf:"varint,91,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2533,6 +2561,20 @@ func (x *Prepare) GetSecrets() *JobSecrets {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *Prepare) GetStart() *StartRequest {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *Prepare) GetResumeStep() int64 {
+	if x != nil {
+		return x.ResumeStep
+	}
+	return 0
 }
 
 type Registered struct {
@@ -2624,6 +2666,7 @@ type Assign struct {
 	Unscored    []*CheckpointInfo `protobuf:"bytes,40,rep,name=unscored,proto3" json:"unscored,omitempty"`                       // all checkpoints that keep_best must rank, and that lack an evaluation
 	// Workers that left without a leader may have stored checkpoints after this step. Absent: none have.
 	SeekAfter     *int64 `protobuf:"varint,41,opt,name=seek_after,json=seekAfter,proto3,oneof" json:"seek_after,omitempty"`
+	Origin        []byte `protobuf:"bytes,90,opt,name=origin,proto3" json:"origin,omitempty"` // origin.json for the job's checkpoints; empty: they get none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2803,6 +2846,13 @@ func (x *Assign) GetSeekAfter() int64 {
 		return *x.SeekAfter
 	}
 	return 0
+}
+
+func (x *Assign) GetOrigin() []byte {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
 }
 
 type Member struct {
@@ -3650,7 +3700,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaiting\x123\n" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
 	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoadB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xe9\x04\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x8e\x05\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3668,7 +3718,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\bprograms\x18\x0e \x01(\bR\bprograms\x12\x14\n" +
 	"\x05forks\x18\x1e \x01(\bR\x05forks\x127\n" +
 	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x12\x16\n" +
-	"\x06probes\x18Q \x01(\bR\x06probes\x1a8\n" +
+	"\x06probes\x18Q \x01(\bR\x06probes\x12#\n" +
+	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3706,7 +3757,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xd1\x04\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xa5\x05\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3735,7 +3786,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"startState\x12\x18\n" +
 	"\arefused\x182 \x01(\bR\arefused\x12\x1b\n" +
 	"\town_fault\x18P \x01(\bR\bownFault\x12\x12\n" +
-	"\x04fork\x18( \x01(\bR\x04fork\"\xbe\x05\n" +
+	"\x04fork\x18( \x01(\bR\x04fork\x12\x1c\n" +
+	"\tcontinues\x18Z \x01(\bR\tcontinues\x124\n" +
+	"\x05start\x18[ \x01(\v2\x1e.ringleader.rpc.v1.StartChoiceR\x05start\"\xbe\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -3752,7 +3805,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drain\x120\n" +
 	"\x05probe\x18P \x01(\v2\x18.ringleader.rpc.v1.ProbeH\x00R\x05probeB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"\x86\x02\n" +
+	"\x05Drain\"\xde\x02\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
@@ -3762,12 +3815,15 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"resume_url\x18\x05 \x01(\tR\tresumeUrl\x12\x12\n" +
 	"\x04fork\x18\x06 \x01(\bR\x04fork\x12:\n" +
 	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\x127\n" +
-	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\"[\n" +
+	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\x125\n" +
+	"\x05start\x18Z \x01(\v2\x1f.ringleader.rpc.v1.StartRequestR\x05start\x12\x1f\n" +
+	"\vresume_step\x18[ \x01(\x03R\n" +
+	"resumeStep\"[\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x8a\x06\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xa2\x06\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3798,7 +3854,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\vunevaluated\x18  \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\vunevaluated\x12=\n" +
 	"\bunscored\x18( \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\bunscored\x12\"\n" +
 	"\n" +
-	"seek_after\x18) \x01(\x03H\x00R\tseekAfter\x88\x01\x01B\r\n" +
+	"seek_after\x18) \x01(\x03H\x00R\tseekAfter\x88\x01\x01\x12\x16\n" +
+	"\x06origin\x18Z \x01(\fR\x06originB\r\n" +
 	"\v_seek_after\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
@@ -3974,30 +4031,32 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*Probed)(nil),                    // 54: ringleader.rpc.v1.Probed
 	(*LinkLoad)(nil),                  // 55: ringleader.rpc.v1.LinkLoad
 	(*WorkerLimits)(nil),              // 56: ringleader.rpc.v1.WorkerLimits
-	(*Probe)(nil),                     // 57: ringleader.rpc.v1.Probe
-	(*Clearance)(nil),                 // 58: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 59: ringleader.rpc.v1.JobSecrets
-	(*CheckpointInfo)(nil),            // 60: ringleader.rpc.v1.CheckpointInfo
-	(*FileInfo)(nil),                  // 61: ringleader.rpc.v1.FileInfo
-	(*Metric)(nil),                    // 62: ringleader.rpc.v1.Metric
-	(*SubmitJobRequest)(nil),          // 63: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 64: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 65: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 66: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 67: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 68: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 69: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 70: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 71: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 72: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 73: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 74: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 75: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 76: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 77: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 78: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 79: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 80: ringleader.rpc.v1.ListQueuesResponse
+	(*StartChoice)(nil),               // 57: ringleader.rpc.v1.StartChoice
+	(*Probe)(nil),                     // 58: ringleader.rpc.v1.Probe
+	(*Clearance)(nil),                 // 59: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 60: ringleader.rpc.v1.JobSecrets
+	(*StartRequest)(nil),              // 61: ringleader.rpc.v1.StartRequest
+	(*CheckpointInfo)(nil),            // 62: ringleader.rpc.v1.CheckpointInfo
+	(*FileInfo)(nil),                  // 63: ringleader.rpc.v1.FileInfo
+	(*Metric)(nil),                    // 64: ringleader.rpc.v1.Metric
+	(*SubmitJobRequest)(nil),          // 65: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 66: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 67: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 68: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 69: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 70: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 71: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 72: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 73: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 74: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 75: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 76: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 77: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 78: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 79: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 80: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 81: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 82: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4028,74 +4087,76 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	0,  // 25: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
 	23, // 26: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
 	45, // 27: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
-	30, // 28: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	31, // 29: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	33, // 30: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	34, // 31: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	35, // 32: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	37, // 33: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	36, // 34: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 35: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	29, // 36: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	28, // 37: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	57, // 38: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
-	58, // 39: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	59, // 40: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	32, // 41: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	58, // 42: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	59, // 43: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	60, // 44: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	60, // 45: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 46: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	61, // 47: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	60, // 48: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	62, // 49: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
-	60, // 50: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	60, // 51: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	42, // 52: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	63, // 53: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	64, // 54: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	65, // 55: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	66, // 56: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	67, // 57: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	68, // 58: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	69, // 59: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	70, // 60: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	71, // 61: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 62: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 63: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 64: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 65: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 66: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 67: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 68: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 69: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	38, // 70: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	40, // 71: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	72, // 72: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	73, // 73: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	74, // 74: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	75, // 75: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	76, // 76: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	77, // 77: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	78, // 78: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	79, // 79: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	80, // 80: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 81: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 82: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 83: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 84: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 85: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 86: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 87: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	27, // 88: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	39, // 89: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	41, // 90: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	72, // [72:91] is the sub-list for method output_type
-	53, // [53:72] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	57, // 28: ringleader.rpc.v1.Prepared.start:type_name -> ringleader.rpc.v1.StartChoice
+	30, // 29: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	31, // 30: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	33, // 31: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	34, // 32: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	35, // 33: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	37, // 34: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	36, // 35: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	22, // 36: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	29, // 37: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	28, // 38: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	58, // 39: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
+	59, // 40: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	60, // 41: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	61, // 42: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
+	32, // 43: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	59, // 44: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	60, // 45: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	62, // 46: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	62, // 47: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 48: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	63, // 49: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	62, // 50: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	64, // 51: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
+	62, // 52: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	62, // 53: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	42, // 54: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	65, // 55: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	66, // 56: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	67, // 57: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	68, // 58: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	69, // 59: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	70, // 60: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	71, // 61: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	72, // 62: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	73, // 63: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 64: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 65: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 66: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 67: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 68: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 69: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 70: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 71: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	38, // 72: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	40, // 73: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	74, // 74: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	75, // 75: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	76, // 76: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	77, // 77: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	78, // 78: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	79, // 79: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	80, // 80: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	81, // 81: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	82, // 82: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 83: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 84: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 85: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 86: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 87: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 88: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 89: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	27, // 90: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	39, // 91: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	41, // 92: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	74, // [74:93] is the sub-list for method output_type
+	55, // [55:74] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }

@@ -122,7 +122,7 @@ class Cluster:
 
     def submit(  # noqa: PLR0913
         self,
-        file: StrPath,
+        file: StrPath | None,
         *,
         key: str | None = None,
         set: Mapping[str, Any] | None = None,
@@ -131,11 +131,13 @@ class Cluster:
         start_from: Run | StrPath | None = None,
         retry: bool = False,
         open_on_worker: bool = False,
+        from_scratch: bool = False,
+        allow_programs: bool = False,
     ) -> Job:
         """Checks a job and submits it. It does not wait for the training.
 
         Args:
-            file: the job file.
+            file: the job file, or None for the job that `resume` has stored.
             key: a name for the job. With it, the same call again returns the same job.
             set: fields that replace those of the file, such as {"what.optimizer.lr": 0.01}.
             resume: a job, run or checkpoint to continue, with its step and its optimizer's state.
@@ -143,6 +145,8 @@ class Cluster:
             start_from: a job, run or checkpoint whose weights the job begins with, at step 0.
             retry: continue the job with this key if it has failed or was cancelled.
             open_on_worker: let a worker check the job, also if this machine could.
+            from_scratch: begin a new run, even if the store has checkpoints of the same call.
+            allow_programs: run the program that `resume` has stored, if `file` is None.
 
         Raises:
             UsageError, InputError: an argument, the job file or the program is wrong, or the key
@@ -157,12 +161,14 @@ class Cluster:
             start_from=name_run(start_from),
             retry=retry,
             open_on_worker=open_on_worker,
+            from_scratch=from_scratch,
+            allow_programs=allow_programs,
         )
         return job
 
     def sweep(  # noqa: PLR0913
         self,
-        file: StrPath,
+        file: StrPath | None,
         grid: Mapping[str, Iterable[Any]],
         *,
         key: str,
@@ -172,6 +178,8 @@ class Cluster:
         start_from: Run | StrPath | None = None,
         retry: bool = False,
         open_on_worker: bool = False,
+        from_scratch: bool = False,
+        allow_programs: bool = False,
     ) -> Sweep:
         """Submits a job for each combination of values. The other arguments are those of `submit`.
 
@@ -195,6 +203,8 @@ class Cluster:
             start_from=name_run(start_from),
             retry=retry,
             open_on_worker=open_on_worker,
+            from_scratch=from_scratch,
+            allow_programs=allow_programs,
         )
         return Sweep(self, key, jobs)
 
@@ -231,7 +241,7 @@ class Cluster:
         )
         return cast(list[JobInfo], found)
 
-    def _submit(self, file: StrPath, **flags: Any) -> list[Job]:
+    def _submit(self, file: StrPath | None, **flags: Any) -> list[Job]:
         output = run_command("job submit", file, self._env, json=True, **flags)
         return [Job(self, job["id"]) for job in parse_lines(output)]
 

@@ -120,7 +120,7 @@ def name_source(resume: Run | StrPath | None, fork: bool) -> StrPath | None:
 
 
 def local(  # noqa: PLR0913
-    file: StrPath,
+    file: StrPath | None,
     dir: StrPath,
     *,
     workers: int = 1,
@@ -129,11 +129,14 @@ def local(  # noqa: PLR0913
     fork: bool = False,
     start_from: Run | StrPath | None = None,
     stop_at: int | None = None,
+    from_scratch: bool = False,
+    allow_programs: bool = False,
 ) -> Run:
     """Trains a job on this machine, shows its progress, and returns when it has ended.
 
     Args:
         file: the job file. Unless it has `how.python`, its program runs in this Python.
+            None stands for the job that `resume` has stored.
         dir: a new or empty directory for the run, or the one that `resume` names.
         workers: how many to start, at most `what.shards`. The result does not depend on it.
         set: fields that replace those of the file, such as {"what.optimizer.lr": 0.01}. A dict
@@ -142,6 +145,8 @@ def local(  # noqa: PLR0913
         fork: `resume` may be of a job with another `what`.
         start_from: a run or checkpoint whose weights the job begins with, at step 0.
         stop_at: the step after which to stop, with a checkpoint.
+        from_scratch: begin a new run, even if the store has checkpoints of the same call.
+        allow_programs: run the program that `resume` has stored, if `file` is None.
 
     Raises:
         UsageError, InputError: an argument, the job file or the program is wrong.
@@ -162,5 +167,7 @@ def local(  # noqa: PLR0913
         fork=fork,
         start_from=name_run(start_from),
         stop_at=stop_at,
+        from_scratch=from_scratch,
+        allow_programs=allow_programs,
     )
     return Run(os.path.abspath(dir))

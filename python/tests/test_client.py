@@ -89,6 +89,16 @@ assert (layer.weight == -3).all()
     subprocess.run([os.environ["RINGLEADER_TORCH"], "-c", script], check=True)
 
 
+def test_resume_without_a_job_file(cluster: ringleader.Cluster) -> None:
+    half = ringleader.local("job.yaml", "half", stop_at=2)
+    with pytest.raises(ringleader.UsageError, match="allow-programs"):
+        ringleader.local(None, "rest", resume=half)
+    job = cluster.submit(None, resume=half, allow_programs=True, from_scratch=True)
+    job.wait()
+    for run in (job, ringleader.local(None, "rest", resume=half, allow_programs=True)):
+        np.testing.assert_equal(run.arrays(), {"weight": np.full((2, 3), -2, np.float32)})
+
+
 def test_best_weights(cluster: ringleader.Cluster) -> None:
     fields = {"what.validate.every": 2, "what.stop": {"min": "depth", "patience": 5}}
     for run in (

@@ -31,12 +31,25 @@ func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
 			s.reportParts(cp)
 			return nil
 		}
+	} else if cp.kind == Final && s.cfg.Annotate != nil {
+		s.annotateFinal(cp)
 	}
 	if s.cfg.Asked != nil {
 		s.cfg.Asked(m)
 	}
 	s.reportManifest(cp)
 	return nil
+}
+
+// annotateFinal marks a complete checkpoint as final. The model is stored, so a failure does not
+// keep the job from ending.
+func (s *Saver) annotateFinal(cp *checkpoint) {
+	dir := cp.dir
+	if err := s.runDetachable(cp, func(ctx context.Context) error {
+		return s.cfg.Store.Use(ctx, func(ctx context.Context, store checkpoints.Store) error { return s.cfg.Annotate(ctx, store, dir, true) })
+	}); err != nil {
+		s.cfg.Log.Warn("record the result of the job in its last checkpoint", "job", s.cfg.Job, "error", err)
+	}
 }
 
 // reportManifest tells the leader that a checkpoint is complete.
@@ -101,6 +114,10 @@ func (s *Saver) sealFiles(cp *checkpoint, parts []*checkpoints.Part, reported []
 		}
 		if err == nil && mayYield && len(manifest.Files) < len(parts) {
 			err = s.addMissing(ctx, store, cp, parts, &manifest)
+		}
+		if err == nil && s.cfg.Annotate != nil {
+			cp.names = append(cp.names, checkpoints.OriginName)
+			err = s.cfg.Annotate(ctx, store, cp.dir, cp.kind == Final)
 		}
 		if err != nil {
 			return err

@@ -52,6 +52,10 @@ type Config struct {
 	// Complete stores what a checkpoint needs besides its own files. A member calls it before it
 	// writes the manifest. It may be nil.
 	Complete func(ctx context.Context, store checkpoints.Store) error
+	// Annotate writes the files of a checkpoint that its manifest does not list. A member calls it
+	// before it writes the manifest, and again if the checkpoint becomes final later. It may be
+	// nil.
+	Annotate func(ctx context.Context, store checkpoints.Store, dir string, final bool) error
 	// AddResults completes the report of a manifest. It returns at once, and may be nil.
 	AddResults func(*rpcpb.ManifestWritten)
 	// Evaluated returns this member's report of the evaluation of a step, or nil. It returns at

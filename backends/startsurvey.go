@@ -1,0 +1,181 @@
+package backends
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+const (
+	surveyReads = 16                     // checkpoints that are read at the same time
+	surveyPause = 500 * time.Millisecond // between attempts at a store that does not answer
+)
+
+// survey is a situation, with what was noticed while it was read.
+type survey struct {
+	situation
+	notes    []string
+	verified map[string]bool // by URL
+}
+
+// surveyStore reads what decideStart needs. A store that does not answer is tried again for
+// how.deadlines.store, and is then an error: it must never be taken for an empty one.
+func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) (*survey, error) {
+	r.ResumeName = strings.TrimRight(cmp.Or(r.ResumeName, r.Resume), "/")
+	r.StartName = strings.TrimRight(cmp.Or(r.StartName, spec.What.Start.From), "/")
+	s := &survey{situation: situation{StartRequest: r}, verified: map[string]bool{}}
+	stores, isEmpty := []string{r.Store}, true
+	if a := r.Attempt; a != nil && FindPlace(a.Store) != FindPlace(r.Store) {
+		// How.store has changed.
+		stores = append(stores, a.Store)
+	}
+	for _, url := range slices.DeleteFunc(stores, func(url string) bool { return url == "" }) {
+		hasAny, err := o.readPatiently(ctx, url, time.Duration(spec.How.Deadlines.Store), s)
+		if errors.Is(err, checkpoints.ErrDenied) && r.Attempt == nil || err != nil && o.Impatient {
+			// Then a worker looks again.
+			s.denied = err
+		} else if errors.Is(err, checkpoints.ErrUnavailable) {
+			return nil, fmt.Errorf("how.store %s: %w: %w", url, job.ErrStartUnknown, err)
+		} else if err != nil {
+			return nil, fmt.Errorf("how.store %s: %w", url, err)
+		}
+		isEmpty = isEmpty && !hasAny && err == nil
+	}
+	slices.SortStableFunc(s.stored, func(a, b storedCheckpoint) int {
+		return cmp.Or(cmp.Compare(b.origin.RunNumber(), a.origin.RunNumber()), cmp.Compare(b.step, a.step))
+	})
+	isStore, isInStore := locateInStore(r.Resume, r.Store)
+	if s.namesStore = isStore || isInStore; isStore && isEmpty && !r.Fork && !o.Impatient {
+		s.notes = append(s.notes, fmt.Sprintf("--resume %s names the job's own store, which has no checkpoint yet, so the job starts at step 0", r.ResumeName))
+		s.Resume, s.namesStore = "", false
+	}
+	if s.Resume == "" {
+		s.ResumeName, s.Fork = "", false
+	}
+	if len(s.stored) > 0 {
+		s.resumed, s.started = o.peekSource(ctx, s.Resume), o.peekSource(ctx, spec.What.Start.From)
+	}
+	return s, nil
+}
+
+// locateInStore tells whether a name stands for a store, or for one of its checkpoints.
+func locateInStore(name, storeURL string) (isStore, isCheckpoint bool) {
+	if name == "" || storeURL == "" {
+		return false, false
+	}
+	if IsLocal(name) {
+		found, _ := locateRun(strings.TrimRight(name, "/")) // a new store does not exist yet
+		name = cmp.Or(found, name)
+	}
+	name, storeURL = FindPlace(name), FindPlace(storeURL)
+	parent, dir := splitURL(name)
+	return name == storeURL, checkpoints.IsDir(dir) && FindPlace(parent) == storeURL
+}
+
+// peekSource returns the checkpoint that a name stands for, or the zero Source.
+func (o Opener) peekSource(ctx context.Context, name string) checkpoints.Source {
+	if name == "" {
+		return checkpoints.Source{}
+	}
+	c, err := o.readNamed(ctx, name, io.Discard, func(store checkpoints.Store, c *Checkpoint) (err error) {
+		c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, c.dir)
+		return err
+	})
+	if err != nil {
+		return checkpoints.Source{}
+	}
+	return checkpoints.Source{URL: c.URL, Job: c.Manifest.Job.String(), State: c.Manifest.State.String()}
+}
+
+func (o Opener) readPatiently(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, err error) {
+	for began := time.Now(); ; {
+		hasAny, err = o.readStored(ctx, url, limit, s)
+		if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, checkpoints.ErrUnavailable) {
+			err = WithStoreCode(fmt.Errorf("%w: %w", checkpoints.ErrUnavailable, err))
+		}
+		if !errors.Is(err, checkpoints.ErrUnavailable) || o.Impatient || time.Since(began) >= limit {
+			return hasAny, err
+		}
+		select {
+		case <-time.After(surveyPause):
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+}
+
+// readStored adds the checkpoints of a store to a survey. hasAny also counts those below it.
+func (o Opener) readStored(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, _ error) {
+	listing, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	store, err := o.OpenStore(listing, url)
+	if err != nil {
+		return false, err
+	}
+	defer store.Close()
+	found, err := checkpoints.List(listing, store, "")
+	if err != nil {
+		return false, WithStoreCode(err)
+	}
+	hasAny = slices.ContainsFunc(found, isCommitted)
+	found = slices.DeleteFunc(found, func(f checkpoints.Found) bool { return !f.Committed || isNested(f) })
+	stored, damage := make([]storedCheckpoint, len(found)), make([]error, len(found))
+	reads, reading := errgroup.WithContext(ctx)
+	reads.SetLimit(surveyReads)
+	for i, f := range found {
+		reads.Go(func() (err error) {
+			ctx, cancel := context.WithTimeout(reading, limit)
+			defer cancel()
+			if stored[i], err = describeStored(ctx, store, f); checkpoints.IsDamage(err) {
+				damage[i], err = err, nil
+			}
+			return err
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return hasAny, WithStoreCode(err)
+	}
+	for i, err := range damage {
+		if err != nil {
+			s.notes = append(s.notes, fmt.Sprintf("checkpoint %s is damaged: %v", found[i].Dir, err))
+		}
+	}
+	s.stored = append(s.stored, stored...)
+	return hasAny, nil
+}
+
+// describeStored reads the small files of a checkpoint. After damage it returns the intact parts.
+func describeStored(ctx context.Context, store checkpoints.Store, f checkpoints.Found) (storedCheckpoint, error) {
+	origin, errOrigin := checkpoints.ReadOrigin(ctx, store, f.Dir)
+	c := storedCheckpoint{url: JoinURL(store.URL(), f.Dir), step: f.Step, origin: origin, damaged: true}
+	m, _, err := checkpoints.ReadManifest(ctx, store, f.Dir)
+	if err != nil {
+		return c, errors.Join(err, errOrigin)
+	}
+	text, err := checkpoints.ReadJob(ctx, store, f.Dir, m)
+	spec, _ := job.FromCanonical(text) // Go programs may store any JSON
+	c.digest, c.what, c.damaged = m.Job, spec.What, err != nil
+	return c, errors.Join(err, errOrigin)
+}
+
+// verifyStored reads all of a checkpoint, once, and marks it if it is damaged.
+func (o Opener) verifyStored(ctx context.Context, s *survey, c *storedCheckpoint) error {
+	if c.damaged || s.verified[c.url] {
+		return nil
+	}
+	_, err := o.VerifyCheckpoint(ctx, c.url, io.Discard)
+	if s.verified[c.url], c.damaged = true, checkpoints.IsDamage(err); c.damaged {
+		s.notes, err = append(s.notes, fmt.Sprintf("skipped checkpoint: %v", err)), nil
+	}
+	return err
+}

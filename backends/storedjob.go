@@ -1,0 +1,71 @@
+package backends
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/pins"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// ReadStoredJob is ReadJob for the job that a checkpoint stores. It uses the first of some runs
+// that has a checkpoint, and otherwise returns the error of the first. The job loses what belonged
+// to its earlier submission: its store, its secrets, how.stop_at, and what opening it has filled
+// in. Relative paths in set start at the working directory.
+func (o Opener) ReadStoredJob(ctx context.Context, set []string, run string, others ...string) (_ job.Spec, notes []string, _ error) {
+	c, err := o.PeekCheckpoint(ctx, run)
+	for _, other := range others {
+		if c == nil && other != "" {
+			c, _ = o.PeekCheckpoint(ctx, other)
+		}
+	}
+	if c == nil {
+		return job.Spec{}, nil, fmt.Errorf("--resume %s: %w", run, err)
+	}
+	if c.Job.What.HasProgram() && !o.Programs {
+		return job.Spec{}, nil, exitcode.With(exitcode.Usage, fmt.Errorf("--resume %s: its job has a program, "+
+			"which is code of those who trained it; run it with --allow-programs, or name a job file", run))
+	}
+	o.preferProjectCopy(ctx, c)
+	spec, was := c.Job, &c.Job.What
+	w, p := &spec.What, &spec.What.Program
+	spec.How.Store, spec.How.Secrets, spec.How.StopAt = "", "", 0
+	kept := &rpcpb.Prepared{StartFrom: w.Start.From, StartState: w.Start.State, Shuffle: p.Shuffle}
+	if p.Archive != "" {
+		kept.Files = project.WithImports(p.Files, nil)
+	}
+	pins.Complete(w, kept)
+	here, err := os.Getwd()
+	if err == nil {
+		err = job.SetIn(&spec, here, set...)
+	}
+	if w.Start.From != was.Start.From && w.Start.State == was.Start.State {
+		w.Start.State = ""
+	}
+	if err == nil && p.File != was.Program.File && p.Source == was.Program.Source {
+		p.Source = ""
+		err = readSource(&spec)
+	}
+	if err != nil {
+		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("job of %s: %w", c.URL, err))
+	}
+	if c.Job.How.Secrets != "" && spec.How.Secrets == "" {
+		notes = append(notes, "how.secrets is not inherited from the stored job; if the program needs secrets, name yours with --set how.secrets=[NAME]")
+	}
+	return spec, notes, nil
+}
+
+// FindAssignedStore returns the how.store that some values of --set assign, or "".
+func FindAssignedStore(set []string) (url string) {
+	for _, assignment := range set {
+		if value, found := strings.CutPrefix(assignment, "how.store="); found {
+			url = value
+		}
+	}
+	return url
+}

@@ -1,0 +1,132 @@
+package checkpoints
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+)
+
+// OriginName is the file of a checkpoint that holds its Origin. Like OutlineName it is not in the
+// manifest, so all versions write the same manifest for one state.
+const OriginName = "origin.json"
+
+// MaxOrigin is the largest size of an encoded Origin, in bytes.
+const MaxOrigin = 64 << 10
+
+// FirstRun is the number of the first run in a store. Checkpoints without an Origin count as its.
+const FirstRun = 1
+
+// Origin says which run wrote a checkpoint, and where that run began. The job digest cannot tell:
+// forks of two different sources share it.
+type Origin struct {
+	// Run numbers the runs of a store in the order in which they began. Two attempts that begin at
+	// the same time get the same number, and no clock is involved.
+	Run int    `json:"run"`
+	Key string `json:"key,omitempty"` // under which the job was last submitted
+
+	Resume    string `json:"resume,omitempty"` // --resume, as the user gave it
+	Fork      bool   `json:"fork,omitempty"`
+	Source    Source `json:"source,omitzero"`      // the checkpoint that Resume stood for
+	StartFrom string `json:"start_from,omitempty"` // --start-from as given; the job has its state
+
+	End *End `json:"end,omitempty"` // only in the checkpoint with which a job succeeded
+}
+
+// Source identifies the checkpoint from which a run began. The digests are empty if unknown.
+type Source struct {
+	URL   string `json:"url"`
+	Job   string `json:"job_digest,omitempty"`
+	State string `json:"state_digest,omitempty"`
+}
+
+// End is the result of a job that succeeded.
+type End struct {
+	Complete bool     `json:"complete"`       // false: the job stopped at how.stop_at
+	Loss     *float64 `json:"loss,omitempty"` // of the last step; nil: unknown
+}
+
+// Encode returns the content of OriginName.
+func (o Origin) Encode() ([]byte, error) {
+	file := struct {
+		Origin
+		Sum string `json:"sum"` // as in a manifest
+	}{Origin: o}
+	return encodeWithSum("origin", &file, &file.Sum)
+}
+
+// DecodeOrigin reads what Encode returns, and ignores the fields of later versions. Any other input
+// is ErrCorrupt.
+func DecodeOrigin(b []byte) (*Origin, error) {
+	var o Origin
+	if len(b) > MaxOrigin || !hasValidSum(b) || json.Unmarshal(b, &o) != nil {
+		return nil, fmt.Errorf("%s: %w: its bytes do not match its own checksum", OriginName, ErrCorrupt)
+	}
+	if o.Run < FirstRun || o.Run >= math.MaxInt32 {
+		return nil, fmt.Errorf("%s: %w: run is %d; allowed: %d..%d", OriginName, ErrCorrupt, o.Run, FirstRun, math.MaxInt32-1)
+	}
+	return &o, nil
+}
+
+// ReadOrigin returns the origin of the checkpoint in dir, or nil if it records none.
+func ReadOrigin(ctx context.Context, store Store, dir string) (*Origin, error) {
+	b, err := ReadObject(ctx, store, joinPath(dir, OriginName), MaxOrigin)
+	// Without the permission to list objects, S3 answers "access denied" for a missing one.
+	if errors.Is(err, ErrNotExist) || errors.Is(err, ErrDenied) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return DecodeOrigin(b)
+}
+
+// WriteOrigin records the origin of the checkpoint in dir. If the same run has ended there before,
+// its result stays.
+func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
+	old, err := ReadOrigin(ctx, store, dir)
+	if err != nil && !IsDamage(err) {
+		return err
+	}
+	if old != nil && old.Run == o.Run && old.End != nil {
+		end := *cmp.Or(o.End, old.End)
+		end.Loss, o.End = cmp.Or(end.Loss, old.End.Loss), &end
+	}
+	if reflect.DeepEqual(old, &o) {
+		return nil
+	}
+	b, err := o.Encode()
+	if err != nil {
+		return err
+	}
+	return WriteObject(ctx, store, joinPath(dir, OriginName), b, false)
+}
+
+// RunNumber returns o.Run, or FirstRun if o is nil.
+func (o *Origin) RunNumber() int {
+	if o == nil {
+		return FirstRun
+	}
+	return o.Run
+}
+
+// SelectRun returns those of some checkpoints that belong to the same run as the one in dir. It
+// leaves out those whose origin is damaged.
+func SelectRun(ctx context.Context, store Store, found []Found, dir string) (run []Found, _ error) {
+	own, err := ReadOrigin(ctx, store, dir)
+	if err != nil && !IsDamage(err) {
+		return nil, err
+	}
+	for _, f := range found {
+		o, err := ReadOrigin(ctx, store, f.Dir)
+		if err != nil && !IsDamage(err) {
+			return nil, err
+		}
+		if f.Dir == dir || err == nil && o.RunNumber() == own.RunNumber() {
+			run = append(run, f)
+		}
+	}
+	return run, nil
+}

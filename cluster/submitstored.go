@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// readJob reads a job file, or else the job that the checkpoint of Resume stores.
+func (s *Submitter) readJob(ctx context.Context, file string, set []string) (spec job.Spec, notes []string, err error) {
+	if file != "" || s.Resume == "" {
+		spec, notes, err = backends.ReadJob(file, set)
+	} else {
+		spec, notes, err = s.Opener.ReadStoredJob(ctx, set, s.Resume, backends.FindAssignedStore(set))
+	}
+	if err != nil {
+		err = cmp.Or(s.Missing, err)
+	}
+	return spec, notes, err
+}
+
+// NameJobFile names a job in errors. An empty file stands for the job that --resume has stored.
+func NameJobFile(file string) string {
+	if file == "" {
+		return "the job of --resume"
+	}
+	return "job file " + file
+}
+
+// adoptProject uploads the project of a stored job under the caller's name. The original may be
+// another person's, or that of a cluster that is gone.
+func (s *Submitter) adoptProject(ctx context.Context, program *job.Program) error {
+	cl, err := s.Client()
+	if err != nil {
+		return err
+	}
+	folder, name := path.Split(program.Archive)
+	url, err := cl.StoreProject(ctx, strings.TrimSuffix(name, path.Ext(name)), func() ([]byte, error) {
+		if store, err := s.Opener.OpenStore(ctx, folder); err == nil {
+			defer store.Close()
+			if content, err := checkpoints.ReadObject(ctx, store, name, project.MaxArchive); err == nil {
+				return content, nil
+			}
+		}
+		var content bytes.Buffer
+		err := cl.ReadProject(ctx, program.Archive, &content)
+		return content.Bytes(), err
+	})
+	if err != nil {
+		return exitcode.WithStatus(fmt.Errorf("what.program.archive %s: %w; want a machine that reads the run's store, "+
+			"or a job file with your own copy of the project", program.Archive, err))
+	}
+	program.Archive = url
+	return nil
+}

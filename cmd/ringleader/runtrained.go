@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/jobdiff"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// findTrained returns the checkpoint of --resume if its training is complete, or nil. The script
+// then needs no workers and no directory.
+func (r *runFlags) findTrained(ctx context.Context) (*backends.Checkpoint, error) {
+	l := &r.local
+	if l.Resume == "" || l.Fork {
+		return nil, nil
+	}
+	c, err := opener.PeekCheckpoint(ctx, l.Resume)
+	if err != nil {
+		return nil, nil // opening the job reports that, unless an earlier attempt continues
+	}
+	origin, err := opener.ReadOrigin(ctx, c.URL)
+	isComplete := c.Manifest.Step > 0 && int64(c.Manifest.Step) == c.Job.What.KnownSteps()
+	if origin != nil {
+		isComplete = origin.End != nil && origin.End.Complete
+	}
+	if err != nil || !isComplete {
+		return nil, err
+	}
+	if _, err = opener.VerifyCheckpoint(ctx, c.URL, io.Discard); checkpoints.IsDamage(err) {
+		return nil, nil // the job trains its last steps again
+	}
+	return c, err
+}
+
+// checkTrained compares the derived job with the one that has trained a model. Only the code may
+// differ: no comparison can tell whether an edit would have changed the training, so it warns.
+func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c *backends.Checkpoint, warn io.Writer) error {
+	l, was := &r.local, c.Job.What
+	if err := r.parseJob(derived); err != nil {
+		return err
+	}
+	resuming := opener
+	resuming.Resumed, l.Job.What.Start = c.URL, job.Start{}
+	m, err := resuming.PinData(ctx, &l.Job)
+	if err != nil {
+		return err
+	}
+	now := l.Job.What
+	if now.Start = was.Start; now.DataDigest == "" {
+		// The job is for GPUs, and this machine has none.
+		now.DataDigest, now.Program.Examples = was.DataDigest, backends.DescribeProgram(m).Examples
+	}
+	edits := jobdiff.Describe(now, was)
+	now.Program.Source, now.Program.Files = was.Program.Source, was.Program.Files
+	changes := jobdiff.ListChanges(now, was)
+	if !program.SameData(now.Program.DataSample, was.Program.DataSample) {
+		changes = append(changes, "the program's examples")
+	}
+	if len(changes) > 0 {
+		return exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it was trained as another job%s; "+
+			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobdiff.Format(changes)))
+	}
+	fmt.Fprintf(warn, "note: training is complete, and the script goes on with the model of %s\n", printable.Escape(c.URL))
+	if edits != "" {
+		fmt.Fprintf(warn, "warning: the code has been edited since%s. The model is that of the earlier code; "+
+			"to train with the edits, use another --dir without --resume\n", edits)
+	}
+	l.Job = c.Job
+	return checkExamples(backends.DescribeProgram(m), derived, now.Program.File)
+}
