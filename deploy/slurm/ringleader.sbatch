@@ -47,8 +47,8 @@ keep_running ringleader coordinator --data-dir "$run/coordinator-$SLURM_JOB_ID-$
   --stores "$run/jobs" ${RINGLEADER_COORDINATOR_FLAGS:-} &
 coordinator=$!
 
-# run_worker DEVICE RUN is a task. Slurm sends a signal to all processes of a task, but a worker needs those of its program to finish a
-# step. So the task turns SIGWINCH, which they ignore, into SIGTERM for the worker alone.
+# run_worker DEVICE RUN is a task. With proctrack/cgroup, Slurm signals only this shell, which passes SIGTERM on to the worker. Other
+# plugins signal all processes of a task, so stop_all uses SIGWINCH, which a program's processes ignore.
 run_worker() {
   local device=$1 gpus pid status scratch=${TMPDIR:-/tmp}
   # Programs cannot create files in the folders above --dir, and many want to in /tmp.
@@ -62,8 +62,7 @@ run_worker() {
   ringleader worker --device "$device" --bind "${RINGLEADER_HEAD:-$(hostname)}:0" --token-file "$2/worker.key" --allow-programs --sandbox-hide "$2" \
     --dir "$scratch/$SLURM_PROCID" --cache "$scratch/cache" ${RINGLEADER_WORKER_FLAGS:-} &
   pid=$!
-  trap : TERM
-  trap 'trap "" WINCH; kill $pid' WINCH
+  trap 'trap "" TERM WINCH; kill $pid' TERM WINCH
   while kill -0 $pid 2>/dev/null; do wait $pid; done
   status=$?
   rm -rf "${scratch:?}/$SLURM_PROCID"
@@ -103,8 +102,9 @@ continue_later() {
 }
 trap continue_later TERM
 
+# The job continues from its store by itself. Only checkpoints from before version 0.9, which record no origin, need --resume.
 resume=()
-if ringleader checkpoint list "$run/store" >/dev/null 2>&1; then
+if [ -z "$(find "$run/store/" -maxdepth 2 -name origin.json -print -quit 2>/dev/null)" ] && ringleader checkpoint list "$run/store" >/dev/null 2>&1; then
   resume=(--resume "$run/store")
 fi
 ringleader job submit "$job" --set how.store="$run/store" ${RINGLEADER_DEVICE:+--set how.device=$device} --key "$SLURM_JOB_NAME" \

@@ -16,6 +16,10 @@ hostname slurm-test
 mount --bind "$dir/hosts" /etc/hosts
 mkdir -p "$dir"/{state,spool} /run/munge /var/log/munge /var/lib/munge
 chown munge: /run/munge /var/log/munge /var/lib/munge
+# Slurm's default tracking signals only the first process of each task. Without systemd it needs the freezer of cgroup v1.
+if [ -w /sys/fs/cgroup/freezer/cgroup.procs ]; then tracking=${PROCTRACK:-cgroup}; else tracking=linuxproc; fi
+echo CgroupPlugin=cgroup/v1 >"$dir/cgroup.conf"
+echo "Slurm tracks processes with proctrack/$tracking"
 cat >"$dir/slurm.conf" <<CONF
 ClusterName=test
 SlurmctldHost=slurm-test(127.0.0.1)
@@ -29,7 +33,7 @@ SlurmctldPidFile=$dir/slurmctld.pid
 SlurmdPidFile=$dir/slurmd.pid
 SlurmctldLogFile=$dir/slurmctld.log
 SlurmdLogFile=$dir/slurmd.log
-ProctrackType=proctrack/linuxproc
+ProctrackType=proctrack/$tracking
 TaskPlugin=task/none
 JobAcctGatherType=jobacct_gather/none
 SelectType=select/cons_tres
@@ -94,7 +98,35 @@ until_is COMPLETED scontrol show job "$id"
 ringleader local --job regression.yaml "${program[@]}" --dir "$dir/program" --workers 1 >/dev/null 2>&1
 cmp <(ringleader checkpoint digest run/store) <(ringleader checkpoint digest "$dir/program") || die "the program has other bits than an undisturbed run"
 
-# scancel signals every process of `local`. The same command again makes no step twice.
+# A fork is interrupted three times: at its time limit, by a requeue, and by SIGKILL. Each attempt has a new coordinator and new
+# workers, and starts at the step that the one before has stored. No checkpoint is due, so the signals alone store the steps.
+mv run run-source
+fork=(regression.yaml "${program[@]}" --resume "$dir/program" --fork --set what.epochs=200)
+read_step() { ringleader checkpoint show "$1" | awk '$1 == "step" {print $2}'; }
+starts=("$(read_step "$dir/program")")
+id=$(sbatch --parsable --ntasks=2 --output=fork.log ringleader.sbatch "${fork[@]}")
+for interrupt in 'scancel --batch --signal=TERM' 'scontrol requeue'; do
+  until_is '"step_s"' ringleader job show ringleader --json
+  $interrupt "$id"
+  until_is JobState=PENDING scontrol show job "$id"
+  starts+=("$(read_step run/store)")
+  [ "${starts[-1]}" -gt "${starts[-2]}" ] || die "the fork has stored no step after $interrupt"
+done
+until_is '"step_s"' ringleader job show ringleader --json
+# shellcheck disable=SC2046 # one word for each process
+kill -KILL $(scontrol listpids "$id" | awk 'NR > 1 && $1 > 1 {print $1}') || true # some end with their parents
+until_is 'JobState=\(FAILED\|CANCELLED\)' scontrol show job "$id"
+starts+=("$(read_step run/store)")
+rm -rf run/coordinator-* "/var/tmp/ringleader-job-$id"
+id=$(sbatch --parsable --ntasks=1 --output=fork.log ringleader.sbatch "${fork[@]}")
+until_is COMPLETED scontrol show job "$id"
+began=$(grep -o 'started at step [0-9]*' fork.log | cut -d' ' -f4 | uniq | xargs)
+[ "$began" = "$(printf '%s\n' "${starts[@]}" | uniq | xargs)" ] || die "the fork's attempts began at the steps $began, and the store had ${starts[*]}"
+ringleader local "${fork[@]}" --dir "$dir/fork" >/dev/null 2>&1
+cmp <(ringleader checkpoint digest run/store) <(ringleader checkpoint digest "$dir/fork") || die "the fork has other bits than an undisturbed one"
+echo "the fork's attempts began at the stored steps ${starts[*]}, and it ends with the undisturbed digest"
+
+# scancel signals `local`, and with proctrack/linuxproc all its processes. The same command again makes no step twice.
 command=(ringleader local regression.yaml "${program[@]}" --dir "$dir/cancelled" --workers 2)
 id=$(sbatch --parsable --cpus-per-task=2 --wrap "exec ${command[*]@Q}")
 until_is 20 grep -s '^20,' "$dir/cancelled/loss.csv"
