@@ -83,19 +83,22 @@ func TestChangingHowLosesNoStep(t *testing.T) {
 	}
 }
 
-// Each step adds 0.25 to the weight. The last line has a mistake.
+// A step adds 0.25 to the weight in the first epoch of four steps, and 0.5 in the second.
+// The last line has a mistake.
 const scriptWithBadEnd = `import sys, lightning, torch
 class Net(lightning.LightningModule):
     def __init__(self):
         super().__init__()
         self.w = torch.nn.Parameter(torch.zeros(1))
+    def on_train_epoch_start(self):
+        self.scale = self.current_epoch + 1
     def training_step(self, x, index):
-        return -(self.w * x).mean()
+        return -(self.w * x * self.scale).mean()
     def configure_optimizers(self):
         return torch.optim.SGD(self.parameters(), lr=0.25)
 net = Net()
 trainer = lightning.Trainer(accelerator="cpu", max_steps=int(sys.argv[1]), logger=False, enable_checkpointing=False)
-trainer.fit(net, torch.utils.data.DataLoader(torch.ones(16), 2))
+trainer.fit(net, torch.utils.data.DataLoader(torch.ones(8), 2))
 print(f"weight {net.weight.item():.2f}")
 `
 
@@ -121,7 +124,7 @@ func TestScriptEndsWithAClustersModel(t *testing.T) {
 	}
 	expectFailure(t, exitcode.Input, "what.steps", append(resume, script, "6")...)
 	out, stderr, err = runProgram(t, append(resume, "--fork", script, "6")...)
-	if err != nil || !strings.Contains(out, "weight 1.50") || !strings.Contains(stderr, "started at step 4") {
+	if err != nil || !strings.Contains(out, "weight 2.00") || !strings.Contains(stderr, "started at step 4") {
 		t.Errorf("%v; want a fork that makes two more steps:\n%s%s", err, stderr, out)
 	}
 }

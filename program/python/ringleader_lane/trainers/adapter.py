@@ -186,7 +186,7 @@ class Adapter(abc.ABC):
         """Returns how many of the best checkpoints the trainer keeps."""
         return 1
 
-    def begin_fork(self) -> None:
+    def begin_fork(self, step: int) -> None:
         """Follows a state of another job, which may have ended."""
         self.hooks.state.stopped = ""
         self.wish_stop(False)

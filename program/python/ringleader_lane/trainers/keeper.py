@@ -89,7 +89,7 @@ class TrainerKeeper(TorchKeeper):
     def carry_over(self, state: State, fork: Fork) -> None:
         super().carry_over(state, fork)
         self.hooks.codec.write_state(state.tree.get("trainer", {}), self.make_table(state.tensors))
-        self.functions.owner.begin_fork()
+        self.functions.owner.begin_fork(fork.step)
 
     def collect_state(self, whole: bool) -> tuple[dict[str, Stored], Tree]:
         tensors, tree = super().collect_state(whole)

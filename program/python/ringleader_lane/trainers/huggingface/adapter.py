@@ -378,8 +378,8 @@ class HuggingFaceAdapter(HuggingFaceBase):
         vars(trainer.control).update(state["control"])
         vars(trainer).update(state["sums"])
 
-    def begin_fork(self) -> None:
-        super().begin_fork()
+    def begin_fork(self, step: int) -> None:
+        super().begin_fork(step)
         self.trainer.state.max_steps = self.steps
         self.trainer.state.num_train_epochs = math.ceil(self.steps / self.batches.steps_per_epoch)
 

@@ -14,7 +14,7 @@ import torch
 from ...core.errors import Refused
 from ...core.functions import Functions
 from ...core.messages import Plan
-from ...core.seeds import keep_generators
+from ...core.seeds import keep_generators, seed_libraries
 from ...torch.unbatched import Unbatch
 from ..adapter import Computed, TrainerJob, refuse_iterable
 from ..attributes.metrics import is_computed, separate_metrics
@@ -346,6 +346,20 @@ class LightningAdapter(LightningBase):
 
     def run_step(self, step: int, rounds: list[list[ShardReport]]) -> None:
         self.loop.run_step(step, rounds)
+
+    def begin_fork(self, step: int) -> None:
+        """A source that has ended never began its next batch, so the fork calls those hooks."""
+        super().begin_fork(step)
+        if private.read_position(self.trainer)[0] is not None or not 0 < step < self.steps:
+            return
+        self.set_step(step)
+        self.views.follow_model()
+        seed_libraries(step)  # every member makes this call, and a hook may draw
+        with self.clocks.mark_readings(), self.hooks.merger.watch_update(step - 1):
+            if first := self.batches.find_first(step):
+                self.loop.begin_batch(first)
+            else:
+                self.loop.begin_epoch(step)
 
     def step_optimizer(self) -> None:
         self.network.configure_gradient_clipping(
