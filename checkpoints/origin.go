@@ -26,7 +26,7 @@ type Origin struct {
 	// Run numbers the runs of a store in the order in which they began. Two attempts that begin at
 	// the same time get the same number, and no clock is involved.
 	Run int    `json:"run"`
-	Key string `json:"key,omitempty"` // under which the job was last submitted
+	Key string `json:"key,omitempty"` // of the job that wrote the checkpoint
 
 	Resume    string `json:"resume,omitempty"` // --resume, as the user gave it
 	Fork      bool   `json:"fork,omitempty"`
@@ -94,8 +94,11 @@ func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
 		end := *cmp.Or(o.End, old.End)
 		end.Loss, o.End = cmp.Or(end.Loss, old.End.Loss), &end
 	}
-	if reflect.DeepEqual(old, &o) {
-		return nil
+	if old != nil {
+		// A job that only confirms a checkpoint leaves it as it is.
+		if old.Key = o.Key; reflect.DeepEqual(*old, o) {
+			return nil
+		}
 	}
 	b, err := o.Encode()
 	if err != nil {

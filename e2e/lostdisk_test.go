@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"path/filepath"
 	"slices"
@@ -192,5 +195,30 @@ func TestTwoAttemptsAtOnce(t *testing.T) {
 	}
 	if got := wantStart(t, 11, "recorded", file, "--set=how.store="+store); got.StateDigest != want.StateDigest {
 		t.Errorf("state digest %s; want %s", got.StateDigest, want.StateDigest)
+	}
+}
+
+// TestStoreThatDeniesListing: the job cannot find its earlier attempt, so it warns and trains.
+func TestStoreThatDeniesListing(t *testing.T) {
+	slowtest.Mark(t)
+	startBucket(t)
+	const store = "--set=how.store=s3://bucket/run"
+	file, server := writeJob(t, 4), strings.TrimPrefix(os.Getenv("AWS_ENDPOINT_URL"), "http://")
+	runLocal(t, file, store, "--stop-at=2")
+	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", server }}
+	policy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("list-type") {
+			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(policy.Close)
+	t.Setenv("AWS_ENDPOINT_URL", policy.URL)
+	d := startCoordinator(t)
+	d.startWorker("w", "cpu")
+	_, said, err := runProgram(t, append([]string{"job", "submit", file, store, "--wait"}, d.flags...)...)
+	if err != nil || !containsAll(said, []string{"may not be searched", "started at step 0"}) {
+		t.Errorf("%v; want a warning and a start at step 0:\n%s", err, said)
 	}
 }
