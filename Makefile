@@ -286,9 +286,9 @@ bench-counts: cuda emulation ## count launches, bytes and products of the publis
 
 # BEFORE is another binary with kernels, which is measured first.
 .PHONY: bench-feed
-bench-feed: cuda emulation ## time the real job on an emulated GPU whose kernels only take time, and write docs/guides/cluster/cuda.md (BEFORE=binary)
+bench-feed: cuda emulation ## time the real job on an emulated GPU whose kernels only take time, and write docs/records/gpu-host.md (BEFORE=binary)
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) go test -tags cuda -vet=off -timeout 30m ./e2e -run '^$$' -bench Feed -benchtime 1x \
-		-feed-before '$(abspath $(BEFORE))' -feed-page $(CURDIR)/docs/guides/cluster/cuda.md
+		-feed-before '$(abspath $(BEFORE))' -feed-page $(CURDIR)/docs/records/gpu-host.md
 
 # go test does not notice changes of kernels, so its cache is off.
 test-cuda = $(GOTEST) -tags cuda -vet=off -count=1 -timeout 30m
@@ -303,11 +303,13 @@ test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cu
 
 # The parts of test-cuda, after `make cuda emulation`.
 .PHONY: test-cuda-kernels test-cuda-clusters test-gpu-check
+ON_GPU := Golden|Ranker|Placements|Narrow|Resident|TestGPU
 test-cuda-kernels:
-	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements|Narrow|Resident|TestGPU' ./model ./worker/engine
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -skip TestPublishedStep ./device/cuda/... && $(test-cuda) -run '$(ON_GPU)' ./model
 
 test-cuda-clusters:
 	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e ./e2e/releases
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run TestPublishedStep ./device/cuda && $(test-cuda) -run '$(ON_GPU)' ./worker/engine
 
 test-gpu-check: gpu-check
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation

@@ -146,7 +146,7 @@ const (
 	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept, Demand.keep_extremes
 	inheritVersion  = 6 // Demand.inherits
 	retireVersion   = 8 // RetentionApplied
-	logVersion      = retireVersion
+	logVersion      = state.StartsVersion
 )
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer

@@ -93,6 +93,7 @@ After "ringleader worker drain", a worker that is started again with the same
 				return errors.Join(err, cfg.Listener.Close(), cfg.Device.Close())
 			}
 			defer stop()
+			defer logDeclinedProducts(cfg.Device, cfg.Log)
 			if w.supervised {
 				supervised, stopped := cluster.Supervise(ctx, os.Stdin, os.Stdout, nil)
 				defer supervised.Close()
@@ -151,7 +152,7 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 		confined.EnvironmentsSize = w.cacheGiB << 30
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
-	cfg.CheckStore, cfg.LearnStores = confined.CheckStore, hideStores(confined.Sandbox)
+	cfg.CheckStore, cfg.ChooseStart, cfg.LearnStores = confined.CheckStore, confined.PinStart, hideStores(confined.Sandbox)
 	cfg.Private, cfg.MeasureUsage = w.listPrivate(), sandbox.MeasureUsage
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err
@@ -186,6 +187,7 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 		Programs:   w.programs, ProgramUser: w.programUser(), ProgramDevice: w.device.Name, Environment: os.Environ(), Sandbox: confined.Sandbox,
 		Environments: confined.Environments}
 	cfg.OpenSource = w.sources.Open
+	w.useKernelCache(cfg.Log)
 	if w.programs {
 		w.device.GPUs = opener.CountGPUs()
 	}

@@ -184,6 +184,7 @@ type Command struct {
 	//	*Command_VersionAgreed
 	//	*Command_JobMoved
 	//	*Command_RetentionApplied
+	//	*Command_StartChosen
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -510,6 +511,15 @@ func (x *Command) GetRetentionApplied() *RetentionApplied {
 	return nil
 }
 
+func (x *Command) GetStartChosen() *StartChosen {
+	if x != nil {
+		if x, ok := x.Command.(*Command_StartChosen); ok {
+			return x.StartChosen
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -634,6 +644,10 @@ type Command_RetentionApplied struct {
 	RetentionApplied *RetentionApplied `protobuf:"bytes,95,opt,name=retention_applied,json=retentionApplied,proto3,oneof"`
 }
 
+type Command_StartChosen struct {
+	StartChosen *StartChosen `protobuf:"bytes,90,opt,name=start_chosen,json=startChosen,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -694,6 +708,8 @@ func (*Command_JobMoved) isCommand_Command() {}
 
 func (*Command_RetentionApplied) isCommand_Command() {}
 
+func (*Command_StartChosen) isCommand_Command() {}
+
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
 type JobSubmitted struct {
@@ -717,6 +733,7 @@ type JobSubmitted struct {
 	// when all of them know it.
 	Replaces      string `protobuf:"bytes,12,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	OwnKey        bool   `protobuf:"varint,13,opt,name=own_key,json=ownKey,proto3" json:"own_key,omitempty"` // other people's jobs with the key do not count; set only as replaces is
+	Start         *Start `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`                  // set only as replaces is
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -840,6 +857,13 @@ func (x *JobSubmitted) GetOwnKey() bool {
 		return x.OwnKey
 	}
 	return false
+}
+
+func (x *JobSubmitted) GetStart() *Start {
+	if x != nil {
+		return x.Start
+	}
+	return nil
 }
 
 // Demand has the fields of the spec that decide when a job is placed and when it ends. The leader
@@ -1138,6 +1162,7 @@ type DataPinned struct {
 	ResumeStep    int64                  `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
 	WorkerId      string                 `protobuf:"bytes,6,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // that read the data
 	Changes       int32                  `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`                  // as Job.changes when the spec was completed
+	Continues     bool                   `protobuf:"varint,90,opt,name=continues,proto3" json:"continues,omitempty"`             // see Start
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1219,6 +1244,13 @@ func (x *DataPinned) GetChanges() int32 {
 		return x.Changes
 	}
 	return 0
+}
+
+func (x *DataPinned) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
 }
 
 // JobControlled records that a user pauses, resumes, cancels or keeps a job.
@@ -2910,6 +2942,7 @@ type Job struct {
 	MayMove       bool          `protobuf:"varint,80,opt,name=may_move,json=mayMove,proto3" json:"may_move,omitempty"`          // a person allows a JobMoved, until the job trains, pauses or ends
 	MovedAfter    uint64        `protobuf:"varint,81,opt,name=moved_after,json=movedAfter,proto3" json:"moved_after,omitempty"` // the last generation before the newest JobMoved
 	BeganAfter    uint64        `protobuf:"varint,90,opt,name=began_after,json=beganAfter,proto3" json:"began_after,omitempty"` // the last generation before the job, without a step, began in another class
+	Start         *Start        `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                              // absent if a version before 0.9 has admitted the job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3203,6 +3236,13 @@ func (x *Job) GetBeganAfter() uint64 {
 	return 0
 }
 
+func (x *Job) GetStart() *Start {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
 // Outcome is what the state keeps of the spec and the histories of an archived job.
 type Outcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3321,7 +3361,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x13logpb/upgrade.proto\"\xe9\x11\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x11logpb/start.proto\x1a\x13logpb/upgrade.proto\"\xae\x12\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -3360,8 +3400,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x11checkpoints_found\x18= \x01(\v2#.ringleader.log.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x12I\n" +
 	"\x0eversion_agreed\x18P \x01(\v2 .ringleader.log.v1.VersionAgreedH\x00R\rversionAgreed\x12:\n" +
 	"\tjob_moved\x18Q \x01(\v2\x1b.ringleader.log.v1.JobMovedH\x00R\bjobMoved\x12R\n" +
-	"\x11retention_applied\x18_ \x01(\v2#.ringleader.log.v1.RetentionAppliedH\x00R\x10retentionAppliedB\t\n" +
-	"\acommand\"\x94\x03\n" +
+	"\x11retention_applied\x18_ \x01(\v2#.ringleader.log.v1.RetentionAppliedH\x00R\x10retentionApplied\x12C\n" +
+	"\fstart_chosen\x18Z \x01(\v2\x1e.ringleader.log.v1.StartChosenH\x00R\vstartChosenB\t\n" +
+	"\acommand\"\xc4\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3379,7 +3420,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
-	"\aown_key\x18\r \x01(\bR\x06ownKey\"\xcf\a\n" +
+	"\aown_key\x18\r \x01(\bR\x06ownKey\x12.\n" +
+	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xcf\a\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3420,7 +3462,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\x01\n" +
 	"\n" +
 	"DataPinned\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
@@ -3431,7 +3473,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vresume_step\x18\x05 \x01(\x03R\n" +
 	"resumeStep\x12\x1b\n" +
 	"\tworker_id\x18\x06 \x01(\tR\bworkerId\x12\x18\n" +
-	"\achanges\x18\a \x01(\x05R\achanges\"\xc0\x01\n" +
+	"\achanges\x18\a \x01(\x05R\achanges\x12\x1c\n" +
+	"\tcontinues\x18Z \x01(\bR\tcontinues\"\xc0\x01\n" +
 	"\rJobControlled\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x124\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x1c.ringleader.log.v1.JobActionR\x06action\x12\x16\n" +
@@ -3572,7 +3615,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
 	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\x12\x1f\n" +
 	"\vlog_version\x18P \x01(\x05R\n" +
-	"logVersion\"\xc6\v\n" +
+	"logVersion\"\xf6\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3617,7 +3660,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vmoved_after\x18Q \x01(\x04R\n" +
 	"movedAfter\x12\x1f\n" +
 	"\vbegan_after\x18Z \x01(\x04R\n" +
-	"beganAfter\"\x8d\x01\n" +
+	"beganAfter\x12.\n" +
+	"\x05start\x18[ \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +
@@ -3700,20 +3744,22 @@ var file_logpb_log_proto_goTypes = []any{
 	(*RightsRenewed)(nil),       // 38: ringleader.log.v1.RightsRenewed
 	(*VersionAgreed)(nil),       // 39: ringleader.log.v1.VersionAgreed
 	(*JobMoved)(nil),            // 40: ringleader.log.v1.JobMoved
-	(*Checkpoint)(nil),          // 41: ringleader.log.v1.Checkpoint
-	(*Admission)(nil),           // 42: ringleader.log.v1.Admission
-	(*Worker)(nil),              // 43: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 44: ringleader.log.v1.Generation
-	(*Metric)(nil),              // 45: ringleader.log.v1.Metric
-	(*Mark)(nil),                // 46: ringleader.log.v1.Mark
-	(*Detail)(nil),              // 47: ringleader.log.v1.Detail
-	(*Dispute)(nil),             // 48: ringleader.log.v1.Dispute
-	(*Queue)(nil),               // 49: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 50: ringleader.log.v1.Secret
-	(*Retired)(nil),             // 51: ringleader.log.v1.Retired
-	(*Event)(nil),               // 52: ringleader.log.v1.Event
-	(*Score)(nil),               // 53: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 54: ringleader.log.v1.Extremes
+	(*StartChosen)(nil),         // 41: ringleader.log.v1.StartChosen
+	(*Checkpoint)(nil),          // 42: ringleader.log.v1.Checkpoint
+	(*Start)(nil),               // 43: ringleader.log.v1.Start
+	(*Admission)(nil),           // 44: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 45: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 46: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 47: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 48: ringleader.log.v1.Mark
+	(*Detail)(nil),              // 49: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 50: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 51: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 52: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 53: ringleader.log.v1.Retired
+	(*Event)(nil),               // 54: ringleader.log.v1.Event
+	(*Score)(nil),               // 55: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 56: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3746,58 +3792,61 @@ var file_logpb_log_proto_depIdxs = []int32{
 	39, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
 	40, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
 	21, // 29: ringleader.log.v1.Command.retention_applied:type_name -> ringleader.log.v1.RetentionApplied
-	4,  // 30: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	41, // 31: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	34, // 32: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	42, // 33: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	4,  // 34: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 35: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 36: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	41, // 37: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	43, // 38: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	44, // 39: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	41, // 40: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	41, // 41: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	45, // 42: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	46, // 43: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 44: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	47, // 45: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	47, // 46: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	47, // 47: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	47, // 48: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	45, // 49: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	35, // 50: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	31, // 51: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	48, // 52: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	31, // 53: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	43, // 54: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	29, // 55: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	49, // 56: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	27, // 57: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	50, // 58: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	4,  // 59: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 60: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 61: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	46, // 62: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	44, // 63: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	41, // 64: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	51, // 65: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	52, // 66: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	53, // 67: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	48, // 68: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	41, // 69: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	33, // 70: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	45, // 71: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	32, // 72: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	54, // 73: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	41, // 74: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	41, // 75: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	41, // 76: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	77, // [77:77] is the sub-list for method output_type
-	77, // [77:77] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	41, // 30: ringleader.log.v1.Command.start_chosen:type_name -> ringleader.log.v1.StartChosen
+	4,  // 31: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	42, // 32: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	43, // 33: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
+	34, // 34: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	44, // 35: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	4,  // 36: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 37: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 38: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	42, // 39: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	45, // 40: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	46, // 41: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	42, // 42: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	42, // 43: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	47, // 44: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	48, // 45: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 46: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	49, // 47: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	49, // 48: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	49, // 49: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	49, // 50: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	47, // 51: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	35, // 52: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	31, // 53: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	50, // 54: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	31, // 55: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	45, // 56: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	29, // 57: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	51, // 58: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	27, // 59: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	52, // 60: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	4,  // 61: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 62: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 63: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	48, // 64: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	46, // 65: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	42, // 66: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	53, // 67: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	54, // 68: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	55, // 69: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	50, // 70: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	42, // 71: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	33, // 72: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	47, // 73: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	32, // 74: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	56, // 75: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	42, // 76: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	43, // 77: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
+	42, // 78: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	42, // 79: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -3810,6 +3859,7 @@ func file_logpb_log_proto_init() {
 	file_logpb_record_proto_init()
 	file_logpb_score_proto_init()
 	file_logpb_secret_proto_init()
+	file_logpb_start_proto_init()
 	file_logpb_upgrade_proto_init()
 	file_logpb_log_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_JobSubmitted)(nil),
@@ -3842,6 +3892,7 @@ func file_logpb_log_proto_init() {
 		(*Command_VersionAgreed)(nil),
 		(*Command_JobMoved)(nil),
 		(*Command_RetentionApplied)(nil),
+		(*Command_StartChosen)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -2,6 +2,7 @@
 #include "driver.h"
 
 #include <cstring>
+#include <fstream>
 #include <memory>
 #include <utility>
 
@@ -16,6 +17,7 @@ namespace emulation {
 static thread_local std::vector<Context *> stack;
 static std::set<Context *> contexts;
 static CUctx_st *primaries[16];
+static unsigned primary_flags[16];
 static bool initialised;
 
 void DeviceLock::lock() {
@@ -55,6 +57,7 @@ static CUctx_st *make_context(CUdevice device, bool primary) {
   auto context = new CUctx_st;
   context->device = device, context->primary = primary, context->uses = 1;
   context->launches_to_failure = configuration().fail;
+  context->sleeps = primary && (primary_flags[device] & CU_CTX_SCHED_BLOCKING_SYNC);
   contexts.insert(context);
   return context;
 }
@@ -78,6 +81,8 @@ CUresult CUDAAPI cuInit(unsigned) {
   std::lock_guard<DeviceLock> guard(device_lock());
   if (!read_configuration()) return CUDA_ERROR_INVALID_VALUE;
   if (!configuration().devices) return CUDA_ERROR_NO_DEVICE;
+  // Tests see by this file that the cache for compiled PTX was named in time, and is writable.
+  if (const char *cache = std::getenv("CUDA_CACHE_PATH"); cache && *cache && configuration().interprets_ptx) std::ofstream(std::string(cache) + "/emulated");
   initialised = true;
   return CUDA_SUCCESS;
 }
@@ -144,6 +149,12 @@ CUresult CUDAAPI cuDevicePrimaryCtxRetain(CUcontext *context, CUdevice device) {
   return (*context = primary) ? CUDA_SUCCESS : CUDA_ERROR_INVALID_VALUE;
 }
 
+CUresult CUDAAPI cuDevicePrimaryCtxSetFlags(CUdevice device, unsigned flags) {
+  Call call(false);
+  if (device < 0 || device >= configuration().devices) return CUDA_ERROR_INVALID_DEVICE;
+  return primary_flags[device] = flags, CUDA_SUCCESS;
+}
+
 CUresult CUDAAPI cuDevicePrimaryCtxRelease(CUdevice device) {
   Call call(false);
   if (device < 0 || device >= 16 || !primaries[device]) return CUDA_ERROR_INVALID_CONTEXT;
@@ -176,5 +187,6 @@ CUresult CUDAAPI cuCtxGetDevice(CUdevice *device) {
 }
 CUresult CUDAAPI cuCtxSynchronize() {
   Call call;
-  return call.refused ? call.refused : finish_all(call.context);
+  if (call.refused) return call.refused;
+  return refuses_wait(call.context->sleeps, __func__) ? CUDA_ERROR_NOT_SUPPORTED : finish_all(call.context);
 }
