@@ -199,7 +199,9 @@ class Lane:
         return {"validates": self.program.functions.owner.validates_in(request["step"])}
 
     def blank(self, request: BlankRequest) -> Published:
-        cast("TrainerKeeper", self.keeper).blank(request["names"] or [], request["attributes"] or [])
+        cast("TrainerKeeper", self.keeper).blank(
+            request["names"] or [], request["attributes"] or []
+        )
         return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
 
     def hash(self, _: Empty) -> Published:

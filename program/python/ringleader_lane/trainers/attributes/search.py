@@ -9,7 +9,13 @@ from typing import Any
 import torch
 
 from ...core.patching import replace_attributes
-from ...usercode.ownership import Ownership, adopt_packages, is_of_package, is_users_class, is_users_code
+from ...usercode.ownership import (
+    Ownership,
+    adopt_packages,
+    is_of_package,
+    is_users_class,
+    is_users_code,
+)
 from .owners import DATA, GLOBALS, Owner, is_plain_foreign, is_users_object
 from .placeholders import is_placeholder
 from .tracker import Tracker
