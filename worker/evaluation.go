@@ -17,7 +17,7 @@ import (
 type evaluations struct {
 	last    chan struct{}   // closed when all have ended; nil: none was started
 	running atomic.Int32    // of the generation's own steps
-	backlog []chan struct{} // closed when a stored step has its evaluation; the newest ones, in order
+	backlog []chan struct{} // of the newest queued checkpoints; each is closed once evaluated
 
 	// by step, as an int64
 	unevaluated sync.Map // the directories of checkpoints that wait for their evaluation
@@ -49,9 +49,9 @@ func (e *evaluations) ended() <-chan struct{} {
 
 func (e *evaluations) wait() { <-e.ended() }
 
-// startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. If the one
-// before still runs, a ranked step is evaluated from the store later, and another one is skipped.
-// finishJob evaluates the last step.
+// startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. If the
+// one before still runs, a ranked step is evaluated from the store later, and another one is
+// skipped. finishJob evaluates the last step.
 func (g *generation) startEvaluation() error {
 	r := g.replica
 	step, every := r.StateStep(), ringleader.Step(g.spec.How.Evaluate.Every)
