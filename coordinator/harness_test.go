@@ -410,7 +410,11 @@ func commitCheckpoint(a *rpcpb.Assign, step int64, digest string, final, pause b
 	gang[0].reportManifest(a, step, digest)
 	var out []*rpcpb.Committed
 	for _, f := range gang {
-		out = append(out, waitForMessage(f, (*rpcpb.AttachResponse).GetCommitted))
+		committed := waitForMessage(f, (*rpcpb.AttachResponse).GetCommitted)
+		for committed.Step != step { // a late score repeats the message of the commit before
+			committed = waitForMessage(f, (*rpcpb.AttachResponse).GetCommitted)
+		}
+		out = append(out, committed)
 	}
 	return out
 }
