@@ -45,6 +45,14 @@ func ListBest(ctx context.Context, store checkpoints.Store) (ranked []Ranked, no
 		return nil, nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the run has none"))
 	}
 	newest := found[0]
+	// Scores are known only by step, and must not be credited to an earlier run in the same store.
+	origin, err := checkpoints.ReadOrigin(ctx, store, newest.Dir)
+	if origin.RunNumber() > checkpoints.FirstRun {
+		found, err = checkpoints.SelectRun(ctx, store, found, newest.Dir)
+	}
+	if err != nil && !checkpoints.IsDamage(err) {
+		return nil, nil, WithStoreCode(err)
+	}
 	ranking, err := readRanking(ctx, store, newest)
 	if err != nil {
 		return nil, nil, fmt.Errorf("find the best checkpoint: %w", err)

@@ -128,7 +128,10 @@ func ListRun(ctx context.Context, store checkpoints.Store, dir string, warn io.W
 	all, err := checkpoints.List(ctx, store, "")
 	own := slices.DeleteFunc(slices.Clone(all), isNested)
 	if slices.ContainsFunc(own, isCommitted) {
-		return own, preferLaterRun(ctx, store, own, warn)
+		if err = preferLaterRun(ctx, store, own, warn); err == nil && warn != io.Discard {
+			warnOfShorterRun(ctx, store, own, warn)
+		}
+		return own, err
 	}
 	if !errors.Is(err, checkpoints.ErrUnavailable) {
 		if _, err := store.Stat(ctx, checkpoints.ManifestName); err == nil {
@@ -167,6 +170,27 @@ func preferLaterRun(ctx context.Context, store checkpoints.Store, found []checkp
 	fmt.Fprintf(warn, "ringleader: warning: %s has checkpoints of several runs at step %d, and stands for %s\n",
 		printable.Escape(store.URL()), tied[0].Step, tied[0].Dir)
 	return nil
+}
+
+// warnOfShorterRun warns if the checkpoint that was written last belongs to a later run than the
+// one with the highest step. It is silent if the store fails, which the caller's next read reports.
+func warnOfShorterRun(ctx context.Context, store checkpoints.Store, found []checkpoints.Found, warn io.Writer) {
+	objects, _ := store.List(ctx, "")
+	var last checkpoints.Info
+	for _, o := range objects {
+		if dir, file, _ := strings.Cut(o.Name, "/"); file == checkpoints.OriginName && checkpoints.IsDir(dir) && o.Modified.After(last.Modified) {
+			last = o
+		}
+	}
+	highest, latest := found[slices.IndexFunc(found, isCommitted)].Dir, path.Dir(last.Name)
+	if last.Name == "" || latest == highest {
+		return
+	}
+	chosen, err := checkpoints.ReadOrigin(ctx, store, highest)
+	if other, _ := checkpoints.ReadOrigin(ctx, store, latest); err == nil && other.RunNumber() > chosen.RunNumber() {
+		fmt.Fprintf(warn, "ringleader: warning: %s stands for its highest step, %s, which is of an earlier run; the latest run has %s\n",
+			printable.Escape(store.URL()), highest, latest)
+	}
 }
 
 // readNamed returns the first checkpoint of a name that read does not find damaged.

@@ -81,7 +81,8 @@ func decideStart(spec job.Spec, s *situation) verdict {
 	}
 	c := own[i]
 	v := verdict{from: c, run: c.origin.RunNumber(), warnings: s.compareSources(c)}
-	isSampled := !isFullyCompared(spec.What, c.what)
+	// Even equal examples prove nothing, since a program may read other inputs in any step.
+	isSampled := spec.What.HasProgram()
 	switch {
 	case last > 0 && c.step > last && len(v.warnings) == 0:
 		// With the same number, the later steps remain those of the latest run.
@@ -153,16 +154,6 @@ func (s *situation) nameChange(w job.What, c *storedCheckpoint) string {
 		return ""
 	}
 	return jobdiff.NameEnvironmentChange(now, was)
-}
-
-// isFullyCompared tells whether two jobs without a known difference have the same inputs. A program
-// may read anything, so that takes the hashes of all its examples and of its first gradient.
-func isFullyCompared(a, b job.What) bool {
-	coversAll := func(w job.What) bool {
-		return w.Data != "" || strings.Contains(" "+w.Program.DataSample, fmt.Sprintf(" %d:", w.Program.Examples))
-	}
-	p := &a.Program
-	return !a.HasProgram() || !p.Stream && !p.Script && coversAll(a) && coversAll(b) && p.Numerics == b.Program.Numerics
 }
 
 // hasEnded tells whether a job with this last step, which is 0 if unknown, has succeeded with c.

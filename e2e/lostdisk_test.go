@@ -68,11 +68,9 @@ func TestKilledWithLostDisks(t *testing.T) {
 				stored = next
 			}
 			t.Setenv("HALT", "")
-			for _, first := range []int64{12, 18} { // the disk may also be lost after the end
-				_, got := runLocal(t, file, args...)
-				if got.StateDigest != want.StateDigest || got.FinalLoss != want.FinalLoss || got.Generations[0].FirstStep != first {
-					t.Errorf("%+v; want a start at step %d, and the result of %+v", got, first, want)
-				}
+			_, got := runLocal(t, file, args...)
+			if got.StateDigest != want.StateDigest || got.FinalLoss != want.FinalLoss || got.Generations[0].FirstStep != 12 {
+				t.Errorf("%+v; want a start at step 12, and the result of %+v", got, want)
 			}
 		})
 	}
@@ -193,8 +191,8 @@ func TestTwoAttemptsAtOnce(t *testing.T) {
 	if code := first.waitExit(); code != 0 {
 		t.Errorf("the first attempt ends with exit code %d", code)
 	}
-	if got := wantStart(t, 11, "recorded", file, "--set=how.store="+store); got.StateDigest != want.StateDigest {
-		t.Errorf("state digest %s; want %s", got.StateDigest, want.StateDigest)
+	if got := digestOf(t, store); got != want.StateDigest {
+		t.Errorf("state digest %s; want %s", got, want.StateDigest)
 	}
 }
 

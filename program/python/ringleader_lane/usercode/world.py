@@ -42,6 +42,7 @@ SINGLE = (
     *(("accelerate.state", kind, "num_processes") for kind in ("PartialState", "AcceleratorState")),
     ("transformers.trainer", "Trainer", "get_total_train_batch_size"),
     *((f"{name}.trainer.trainer", "Trainer", "device_ids") for name in LIGHTNING),
+    *((f"{name}.trainer.trainer", "Trainer", "distributed_sampler_kwargs") for name in LIGHTNING),
     *((f"{n}.strategies.single_device", "SingleDeviceStrategy", "world_size") for n in LIGHTNING),
 )
 VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
