@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -37,5 +38,20 @@ func TestSecondRunInAStore(t *testing.T) {
 	runLocal(t, file, "--set=how.store="+store, "--from-scratch", "--stop-at=3")
 	if _, said, err := runProgram(t, "checkpoint", "digest", store); err != nil || !strings.Contains(said, "the latest run has step-00000003") {
 		t.Errorf("%v; want a warning about the shorter run:\n%s", err, said)
+	}
+}
+
+// TestFinishedJobReportsItsLoss: a cluster makes no step for a finished run, and yet has its loss.
+func TestFinishedJobReportsItsLoss(t *testing.T) {
+	slowtest.Mark(t)
+	file, store := writeJob(t, 3), "--set=how.store="+t.TempDir()
+	_, want := runLocal(t, file, store)
+	d := startCoordinator(t)
+	d.startWorker("w", "cpu")
+	mustRun(t, append([]string{"job", "submit", file, store, "--key=again", "--wait"}, d.flags...)...)
+	var j struct{ Progress struct{ Loss float64 } }
+	noError(t, json.Unmarshal([]byte(mustRun(t, append([]string{"job", "show", "again", "--json"}, d.flags...)...)), &j))
+	if first := d.showJob("again").Generations[0].FirstStep; first != 3 || j.Progress.Loss != want.FinalLoss {
+		t.Errorf("the job starts at step %d and has the loss %v; want 3 and %v", first, j.Progress.Loss, want.FinalLoss)
 	}
 }

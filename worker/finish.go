@@ -28,6 +28,7 @@ func (g *generation) commitFinal(ctx context.Context) error {
 		g.evaluations.start(finish)
 	}
 	g.notePasses()
+	g.reportRecordedEnd()
 	g.origins.recordEnd(g.replica, g.stopped.Load() != nil)
 	return g.commitCheckpoint(ctx, saver.Final)
 }

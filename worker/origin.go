@@ -88,3 +88,28 @@ func (w *originWriter) recordEnd(r *replica, stoppedEarly bool) {
 	}
 	w.end.Store(end)
 }
+
+// reportRecordedEnd gives the leader the recorded loss of a job that an earlier attempt has
+// finished, since no step will report one. The final checkpoint waits for it as for an evaluation.
+func (g *generation) reportRecordedEnd() {
+	as, total := g.assign, g.replica.Scalars()
+	if g.rank != 0 || as.ResumeUrl == "" || as.ResumeStep != int64(g.replica.StateStep()) {
+		return
+	}
+	p := &rpcpb.Progress{
+		JobId: as.JobId, Generation: as.Generation, Step: as.ResumeStep, Steps: int64(g.countSteps()),
+		Users: total.Users, Tokens: total.Tokens, TimeMs: time.Now().UnixMilli(),
+	}
+	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
+	g.evaluations.start(func() {
+		// The job also ends without its loss.
+		_ = store.UseOnce(g.ctx, func(ctx context.Context, store checkpoints.Store) error {
+			origin, err := checkpoints.ReadOrigin(ctx, store, path.Base(as.ResumeUrl))
+			if origin != nil && origin.End != nil && origin.End.Loss != nil {
+				p.Loss = *origin.End.Loss
+				g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: p}})
+			}
+			return err
+		})
+	})
+}
