@@ -76,13 +76,19 @@ func (l *leveled) connect(t testing.TB) {
 }
 
 // fail does to all links of some ranks what a dead or a stopped process does.
-func (l *leveled) fail(how func(*memlink.Link), ranks ...int) {
+func (l *leveled) fail(how func(...*memlink.Link), ranks ...int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	var ends []*memlink.Link
 	for _, r := range ranks {
-		for _, end := range l.ends[r] {
-			how(end)
-		}
+		ends = append(ends, l.ends[r]...)
+	}
+	how(ends...)
+}
+
+func freezeAll(ends ...*memlink.Link) {
+	for _, end := range ends {
+		end.Freeze()
 	}
 }
 
@@ -185,7 +191,7 @@ func sumStep(ctx context.Context, g *allreduce.Group) error {
 // TestCulpritInLevels: a member dies or stops at each of its frames, or its whole machine does.
 // All others name it within the deadline, by its rank in the gang.
 func TestCulpritInLevels(t *testing.T) {
-	failures := map[string]func(*memlink.Link){"dies": (*memlink.Link).Cut, "stops": (*memlink.Link).Freeze}
+	failures := map[string]func(...*memlink.Link){"dies": memlink.Kill, "stops": freezeAll}
 	for name, how := range failures {
 		for _, lost := range [][]int{{0}, {4}, {8}, {3, 4, 5}} {
 			for frame, reached := int64(1), true; reached; frame++ {
@@ -241,13 +247,13 @@ func TestSlowMemberInLevels(t *testing.T) {
 func TestLevelDoesNotOpen(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		how     func(*memlink.Link) // to rank 6
-		waits   bool                // rank 1 gets no error
+		how     func(...*memlink.Link) // to rank 6
+		waits   bool                   // rank 1 gets no error
 		culprit ringleader.Rank
 	}{
-		{"refused", func(*memlink.Link) {}, false, 4},
-		{"a third member dies", (*memlink.Link).Cut, false, 6},
-		{"a third member stops", (*memlink.Link).Freeze, true, 6},
+		{"refused", func(...*memlink.Link) {}, false, 4},
+		{"a third member dies", memlink.Kill, false, 6},
+		{"a third member stops", freezeAll, true, 6},
 	} {
 		testLevelsOnFakeTime(t, func(t *testing.T, l *leveled) {
 			start := time.Now()

@@ -183,7 +183,7 @@ func TestFormerMemberWrites(t *testing.T) {
 // TestFaultsInOnePass: each member dies or hangs at each of its signals, from the mapping on.
 func TestFaultsInOnePass(t *testing.T) {
 	const members = 4
-	for name, fail := range map[string]func(*memlink.Link){"dies": (*memlink.Link).Cut, "hangs": (*memlink.Link).Freeze} {
+	for name, fail := range map[string]func(...*memlink.Link){"dies": memlink.Kill, "hangs": freezeAll} {
 		for victim := range members {
 			for signal := range int64(6 * (members - 1)) {
 				faketime.Test(t, func(t *testing.T) {
@@ -192,8 +192,7 @@ func TestFaultsInOnePass(t *testing.T) {
 					var sent atomic.Int64
 					rg.out[victim].OnSend(memlink.Alter(func(*allreduce.Frame) {
 						if sent.Add(1) == signal+1 {
-							fail(rg.out[victim])
-							fail(rg.in[victim])
+							fail(rg.out[victim], rg.in[victim])
 						}
 					}))
 					for r, err := range m.sumDrawn(t, rg, 1, 100) {

@@ -17,6 +17,7 @@ var ErrCut = errors.New("connection reset")
 type Hook func(ctx context.Context, f *allreduce.Frame) bool
 
 type faults struct {
+	killed atomic.Bool
 	hook   atomic.Pointer[Hook]
 	freeze sync.Once
 	frozen chan struct{}
@@ -61,6 +62,17 @@ func Alter(change func(*allreduce.Frame)) Hook {
 func (l *Link) Cut() {
 	l.endLink(ErrCut, false)
 	l.peer.endLink(ErrCut, false)
+}
+
+// Kill cuts all the ends of a process at once. If they were cut one by one, the process could
+// notice the first cut, and blame its neighbour through the other ends.
+func Kill(ends ...*Link) {
+	for _, l := range ends {
+		l.killed.Store(true)
+	}
+	for _, l := range ends {
+		l.Cut()
+	}
 }
 
 // Freeze simulates a stopped process: this end sends no more frames or heartbeats, and its Send

@@ -156,7 +156,7 @@ func (l *Link) Close(cause error) error {
 	if cause == nil {
 		cause = allreduce.ErrPlanned
 	}
-	if l.endLink(cause, false) {
+	if l.endLink(cause, false) && !l.killed.Load() {
 		// The encoding limits the cause to the information that a real transport can carry.
 		told := allreduce.UnmarshalCause(allreduce.MarshalCause(cause))
 		l.peer.endLink(told, told == allreduce.ErrPlanned)
