@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
@@ -161,7 +162,9 @@ func testWaysIn(t *testing.T, file, stores string) {
 		}
 		now := readStore(t, hers)
 		for name, text := range content {
-			if now[name] != text && (m != ada || name != claim.FileName) {
+			// A program that trains again in her store records its new run beside the same state.
+			isNewRun := (m == ada || m == admin) && strings.HasSuffix(name, "/"+checkpoints.OriginName)
+			if now[name] != text && !isNewRun && (m != ada || name != claim.FileName) {
 				t.Errorf("the jobs of %s have changed %s", m.name, name)
 			}
 		}
