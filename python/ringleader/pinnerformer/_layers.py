@@ -32,8 +32,8 @@ class FeedForward(nn.Module):
         self.dropout = nn.Dropout(dropout)
 
     def forward(self, x: Tensor) -> Tensor:
-        x = self.down(self.dropout(functional.gelu(self.up(x))))
-        return x
+        y: Tensor = self.down(self.dropout(functional.gelu(self.up(x))))
+        return y
 
 
 class Attention(nn.Module):
@@ -47,8 +47,8 @@ class Attention(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         q, k, v = self.qkv(x).unflatten(-1, (3, self.heads, -1)).permute(2, 0, 3, 1, 4)
         heads = functional.scaled_dot_product_attention(q, k, v, is_causal=True)
-        x = self.output(heads.transpose(1, 2).flatten(2))
-        return x
+        y: Tensor = self.output(heads.transpose(1, 2).flatten(2))
+        return y
 
 
 class Block(nn.Module):
@@ -60,5 +60,5 @@ class Block(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         x = x + self.dropout(self.attention(self.norm1(x)))
-        x = x + self.dropout(self.ffn(self.norm2(x)))
-        return x
+        y: Tensor = x + self.dropout(self.ffn(self.norm2(x)))
+        return y

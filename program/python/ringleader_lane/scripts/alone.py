@@ -26,7 +26,7 @@ def offer_group() -> Iterator[None]:
         if not c10d.is_initialized():
             with mock.patch.dict(os.environ, GLOO_SOCKET_IFNAME="lo"):
                 backend = "cpu:gloo,cuda:nccl" if has_nccl() else "gloo"
-                store = torch.distributed.HashStore()
+                store = torch.distributed.HashStore()  # type: ignore[attr-defined]
                 c10d.init_process_group(backend, store=store, rank=0, world_size=1)
         return plain()
 

@@ -87,7 +87,7 @@ def forward_attribute(name: str) -> property:
 def watch_calls(kind: type, name: str, what: str = "") -> None:
     """Records who uses a method or a property. Without what, that reaches other processes."""
     found = inspect.getattr_static(kind, name, None) or forward_attribute(name)
-    plain = getattr(found, "fget", found)
+    plain: Any = getattr(found, "fget", found)
     is_compiling = find_compile_test()
 
     @functools.wraps(plain)
