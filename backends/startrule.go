@@ -85,7 +85,7 @@ func decideStart(spec job.Spec, s *situation) verdict {
 	isSampled := spec.What.HasProgram()
 	switch {
 	case last > 0 && c.step > last && len(v.warnings) == 0:
-		// With the same number, the later steps remain those of the latest run.
+		// With the same number, the later steps still belong to the latest run.
 		return verdict{run: v.run, reason: fmt.Sprintf("the job stops at step %d and its store is at step %d, so it trains from its start", last, c.step)}
 	case last > 0 && c.step > last:
 		return beginAgain("is past step %d, where the job stops", last)

@@ -115,7 +115,7 @@ func (o *Origin) RunNumber() int {
 	return o.Run
 }
 
-// SelectRun returns those of some checkpoints that belong to the same run as the one in dir. It
+// SelectRun returns the checkpoints in found that belong to the same run as the one in dir. It
 // leaves out those whose origin is damaged.
 func SelectRun(ctx context.Context, store Store, found []Found, dir string) (run []Found, _ error) {
 	own, err := ReadOrigin(ctx, store, dir)
