@@ -161,6 +161,9 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	case c != nil:
 		start.Resume, start.Continues = Resume{URL: c.url, Step: c.step}, true
 		origin = *cmp.Or(c.origin, &origin)
+		if s.Attempt == nil {
+			origin.Kept = s.listResults(v.run)
+		}
 	default:
 		if start.Resume, err = findOrigin(); err != nil {
 			return start, err

@@ -128,6 +128,16 @@ func (s *situation) hasOrigin(w job.What, c *storedCheckpoint) bool {
 	return o.Fork == s.Fork && (o.Resume == s.ResumeName || isSameSource(o.Source, s.resumed))
 }
 
+// listResults returns the steps at which a job of a run has ended, as with --stop-at, or may have.
+func (s *situation) listResults(run int) (steps []int64) {
+	for _, c := range s.stored {
+		if c.origin.RunNumber() == run && (c.origin == nil || c.origin.End != nil) {
+			steps = append(steps, int64(c.step))
+		}
+	}
+	return steps
+}
+
 func isSameSource(a, b checkpoints.Source) bool {
 	if a.State != "" && b.State != "" {
 		return a.State == b.State

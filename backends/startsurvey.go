@@ -68,6 +68,17 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 	return s, nil
 }
 
+// HasRunFrom reports whether a job's store has a run whose sources were given under these names.
+// It is false if the store cannot be read at the first attempt.
+func (o Opener) HasRunFrom(ctx context.Context, spec job.Spec, names job.StartNames) bool {
+	var s survey
+	_, err := o.readStored(ctx, spec.How.Store, time.Duration(spec.How.Deadlines.Store), &s)
+	return err == nil && slices.ContainsFunc(s.stored, func(c storedCheckpoint) bool {
+		return c.origin != nil && c.origin.Resume == strings.TrimRight(names.ResumeName, "/") &&
+			c.origin.StartFrom == strings.TrimRight(names.StartName, "/")
+	})
+}
+
 // locateInStore tells whether a name stands for a store, or for one of its checkpoints.
 func locateInStore(name, storeURL string) (isStore, isCheckpoint bool) {
 	if name == "" || storeURL == "" {

@@ -1,11 +1,13 @@
 package backends
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/pins"
 	"github.com/ringleader-dev/ringleader/internal/project"
@@ -13,15 +15,18 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// ReadStoredJob is ReadJob for the job that a checkpoint stores. It uses the first of some runs
-// that has a checkpoint, and otherwise returns the error of the first. The job loses what belonged
-// to its earlier submission: its store, its secrets, how.stop_at, and what opening it has filled
-// in. Relative paths in set start at the working directory.
-func (o Opener) ReadStoredJob(ctx context.Context, set []string, run string, others ...string) (_ job.Spec, notes []string, _ error) {
+// ReadStoredJob is ReadJob for the job that the checkpoint of r.Resume stores. If that source is
+// gone, or another job has replaced it, the job comes from r.Store, which may name a run's
+// directory. The job loses what belonged to its earlier submission: its store, its secrets,
+// how.stop_at, and what opening it has filled in. Relative paths in set start at the working
+// directory.
+func (o Opener) ReadStoredJob(ctx context.Context, set []string, r StartRequest) (_ job.Spec, notes []string, _ error) {
+	run := r.Resume
 	c, err := o.PeekCheckpoint(ctx, run)
-	for _, other := range others {
-		if c == nil && other != "" {
-			c, _ = o.PeekCheckpoint(ctx, other)
+	if r.Store != "" {
+		own, _ := o.PeekCheckpoint(ctx, r.Store) // surveyStore reports a store's errors
+		if c == nil || own != nil && o.isReplaced(ctx, c, own, r) {
+			c = own
 		}
 	}
 	if c == nil {
@@ -58,6 +63,23 @@ func (o Opener) ReadStoredJob(ctx context.Context, set []string, run string, oth
 		notes = append(notes, "how.secrets is not inherited from the stored job; if the program needs secrets, name yours with --set how.secrets=[NAME]")
 	}
 	return spec, notes, nil
+}
+
+// isReplaced reports whether the run of own began with the same request, at a time when the name of
+// its source stood for another job.
+func (o Opener) isReplaced(ctx context.Context, source, own *Checkpoint, r StartRequest) bool {
+	store, dir, err := o.reopenCheckpoint(ctx, own)
+	if err != nil {
+		return false
+	}
+	defer store.Close()
+	origin, _ := checkpoints.ReadOrigin(ctx, store, dir) // a damaged origin counts as none
+	if origin == nil || r.FromScratch || origin.Fork != r.Fork || origin.Resume != strings.TrimRight(cmp.Or(r.ResumeName, r.Resume), "/") {
+		return false
+	}
+	// The job digest does not cover the files of a project.
+	return origin.Source.Job != source.Manifest.Job.String() ||
+		origin.Source.State != source.Manifest.State.String() && own.Job.What.Program.Files != source.Job.What.Program.Files
 }
 
 // FindAssignedStore returns the how.store that some values of --set assign, or "".

@@ -33,6 +33,10 @@ type Origin struct {
 	Source    Source `json:"source,omitzero"`      // the checkpoint that Resume stood for
 	StartFrom string `json:"start_from,omitempty"` // --start-from as given; the job has its state
 
+	// Kept lists steps that retention spares: the results of earlier jobs that the run has
+	// continued without being asked to resume them.
+	Kept []int64 `json:"kept,omitempty"`
+
 	End *End `json:"end,omitempty"` // only in the checkpoint with which a job succeeded
 }
 
@@ -96,7 +100,7 @@ func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
 	}
 	if old != nil {
 		// A job that only confirms a checkpoint leaves it as it is.
-		if old.Key = o.Key; reflect.DeepEqual(*old, o) {
+		if old.Key, old.Kept = o.Key, o.Kept; reflect.DeepEqual(*old, o) {
 			return nil
 		}
 	}

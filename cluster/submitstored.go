@@ -16,11 +16,15 @@ import (
 )
 
 // readJob reads a job file, or else the job that the checkpoint of Resume stores.
-func (s *Submitter) readJob(ctx context.Context, file string, set []string) (spec job.Spec, notes []string, err error) {
+func (s *Submitter) readJob(ctx context.Context, file, key string, set []string) (spec job.Spec, notes []string, err error) {
 	if file != "" || s.Resume == "" {
 		spec, notes, err = backends.ReadJob(file, set)
 	} else {
-		spec, notes, err = s.Opener.ReadStoredJob(ctx, set, s.Resume, backends.FindAssignedStore(set))
+		r := backends.StartRequest{StartNames: s.Names, Resume: s.Resume, Fork: s.Fork}
+		if spec.How.Store = backends.FindAssignedStore(set); spec.NameStore(key, job.StoreID) == nil && IsNamed(spec.How.Store) {
+			r.Store = spec.How.Store
+		}
+		spec, notes, err = s.Opener.ReadStoredJob(ctx, set, r)
 	}
 	if err != nil {
 		err = cmp.Or(s.Missing, err)

@@ -135,7 +135,7 @@ func (j *SweepJob) askLeader(ctx context.Context, cl *client.Client) error {
 
 // readFile checks the fields of a job, and gives it a store of its own below how.store.
 func (j *SweepJob) readFile(ctx context.Context, s *Submitter, file string) error {
-	spec, _, err := s.readJob(ctx, file, j.set)
+	spec, _, err := s.readJob(ctx, file, "", j.set)
 	if err != nil {
 		return err
 	}

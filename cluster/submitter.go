@@ -76,7 +76,7 @@ type preparedJob struct {
 
 // prepareJob checks a job as far as this machine can, and submits nothing.
 func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, key string) (*preparedJob, error) {
-	spec, notes, err := s.readJob(ctx, file, set)
+	spec, notes, err := s.readJob(ctx, file, key, set)
 	if err != nil {
 		return nil, err
 	}

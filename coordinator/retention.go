@@ -223,6 +223,11 @@ func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []s
 	}
 	slices.SortStableFunc(run, func(a, b *logpb.Checkpoint) int { return cmp.Compare(a.Step, b.Step) })
 	keep := state.StepsToKeep(j.Demand, run)
+	if origin, err := checkpoints.DecodeOrigin(j.Start.GetOrigin()); err == nil {
+		for _, step := range origin.Kept {
+			keep[step] = true
+		}
+	}
 	for _, c := range run {
 		if !keep[c.Step] && !slices.Contains(inUse, c.Directory) && !slices.Contains(j.Checkpoints, c) &&
 			!l.partsOf(j).outdated[c.Directory] {

@@ -220,3 +220,42 @@ func TestStoreThatDeniesListing(t *testing.T) {
 		t.Errorf("%v; want a warning and a start at step 0:\n%s", err, said)
 	}
 }
+
+// TestSourceOfAnEarlierCluster: an HTTP request names its source by a key that only the first
+// cluster knows.
+func TestSourceOfAnEarlierCluster(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file, stores := writeJob(t, 6), t.TempDir()
+	for round := range 2 {
+		site := findFreeAddress(t)
+		d := startCoordinator(t, "--http", site, "--stores", t.TempDir())
+		d.startWorker("w", "cpu")
+		m := d.newMember("ada", site, "--role", "submitter")
+		if round == 0 {
+			noError(t, m.awaitSuccess(m.byCommand(attempt{file: file, key: "base", set: []string{"how.stop_at=1"}})))
+		}
+		for _, field := range []string{"resume", "what.start.from"} {
+			submit := func(source, store string) (string, error) {
+				a := attempt{file: file, set: []string{"how.store=" + filepath.Join(stores, store), fmt.Sprint("how.stop_at=", 3*round+3)}}
+				spec := m.readSpec(a)
+				if a.fork = field == "resume"; a.fork {
+					a.resume = source
+				} else {
+					spec.What.Start.From = source
+				}
+				return m.postSpec(spec, a)
+			}
+			for _, store := range []string{field, "empty"} {
+				if _, err := submit("typo", store); !strings.Contains(fmt.Sprint(err), field+` "typo": want the id or key`) {
+					t.Errorf("a mistyped %s with the store %s: %v", field, store, err)
+				}
+			}
+			id, err := submit("base", field)
+			noError(t, m.awaitSuccess(id, err))
+			if j := d.showJob(id); round == 1 && (j.Generations[0].FirstStep != 3 || !strings.Contains(fmt.Sprint(j.Events), "base is gone")) {
+				t.Errorf("%s: want a start at step 3 and a warning: %v", field, j.Events)
+			}
+		}
+	}
+}

@@ -75,7 +75,11 @@ func (m *member) readSpec(a attempt) job.Spec {
 }
 
 func (m *member) byHTTP(a attempt) (string, error) {
-	text, err := job.Canonical(m.readSpec(a))
+	return m.postSpec(m.readSpec(a), a)
+}
+
+func (m *member) postSpec(spec job.Spec, a attempt) (string, error) {
+	text, err := job.Canonical(spec)
 	noError(m.T, err)
 	body, err := json.Marshal(map[string]any{"job": json.RawMessage(text), "resume": a.resume, "fork": a.fork})
 	noError(m.T, err)

@@ -187,3 +187,40 @@ func TestStreamForkContinues(t *testing.T) {
 		t.Errorf("state digest %s; want %s", got.StateDigest, want.StateDigest)
 	}
 }
+
+func TestContinuingKeepsAnEarlierResult(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file, d := writeJob(t, 12), startCoordinator(t)
+	d.startWorker("w", "cpu")
+	for _, command := range [][]string{{"local", file, "--dir", t.TempDir()}, append([]string{"job", "submit", file, "--wait"}, d.flags...)} {
+		top := t.TempDir()
+		flags := setFlags([]string{"how.store=" + top + "/store", "how.checkpoint.every=2", "how.checkpoint.keep=2"})
+		runLocal(t, file, append(flags, "--stop-at=3")...)
+		mustRun(t, append(command, flags...)...)
+		if steps := listSteps(t, top); len(steps) != 3 || steps[0] != 3 {
+			t.Errorf("%s leaves the steps %v; want step 3 and the newest two", command[0], steps)
+		}
+	}
+}
+
+func TestStoredJobOutlivesItsSource(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file, link := writeJob(t, 1), filepath.Join(t.TempDir(), "current")
+	old, _ := runLocal(t, file)
+	replacement, _ := runLocal(t, file, "--set=what.seed=2")
+	noError(t, os.Symlink(old, link))
+	fork, dir, stores := []string{"--resume", link, "--fork", "--set=what.steps=4"}, t.TempDir(), t.TempDir()
+	want := wantStart(t, 1, "", append(fork, "--dir", dir)...)
+	wantStart(t, 1, "", append(fork, "--set=how.store="+stores+"/k", "--stop-at=2")...)
+	noError(t, errors.Join(os.Remove(link), os.Symlink(replacement, link)))
+	wantStart(t, 4, "now stands for", append(fork, "--dir", dir)...)
+	wantStart(t, 2, "now stands for", append(fork, "--set=how.store="+stores+"/k", "--stop-at=3")...)
+	d := startCoordinator(t)
+	d.startWorker("w", "cpu")
+	mustRun(t, slices.Concat([]string{"job", "submit", "--wait", "--key=k", "--set=how.store=" + stores + "/{key}"}, fork, d.flags)...)
+	if got := digestOf(t, stores+"/k"); got != want.StateDigest {
+		t.Errorf("state digest %s; want %s", got, want.StateDigest)
+	}
+}

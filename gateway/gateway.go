@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/uploads"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/runlog"
 )
 
@@ -42,6 +43,9 @@ type Config struct {
 	// OpenStore opens the store of the job with an id, for any caller. nil: the coordinators read
 	// the store, if the caller's token allows it.
 	OpenStore func(ctx context.Context, id string) (checkpoints.Store, error)
+	// HasRunFrom reports whether a job's store has a run from the sources with these names. Such a
+	// job is accepted even if the cluster does not know its sources. nil: it is refused.
+	HasRunFrom func(context.Context, job.Spec, job.StartNames) bool
 	// Metrics answers GET /metrics. nil: 404.
 	Metrics http.Handler
 

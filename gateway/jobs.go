@@ -47,6 +47,8 @@ type submission struct {
 
 	key     string          // Idempotency-Key
 	sources []*rpcpb.Source // that findSource has chosen
+	missing error           // names a source that this cluster does not know
+	spec    job.Spec        // as in the job file, but with the key in how.store
 
 	notes []string // about the job file, from makeRequest
 }
@@ -60,18 +62,21 @@ func (g *Gateway) submitJob(w http.ResponseWriter, r *http.Request, s *session) 
 			if err := body.readForm(r); err != nil {
 				return err
 			}
-			return body.submit(w, r, s)
+			return g.submit(w, r, s, &body)
 		})
 	}
 	if err := readBody(r, &body, `{"job": {...}, "resume": ID or URL, "fork": true}`); err != nil {
 		return err
 	}
-	return body.submit(w, r, s)
+	return g.submit(w, r, s, &body)
 }
 
-func (b *submission) submit(w http.ResponseWriter, r *http.Request, s *session) error {
+func (g *Gateway) submit(w http.ResponseWriter, r *http.Request, s *session, b *submission) error {
 	b.key = r.Header.Get("Idempotency-Key")
 	req, err := b.makeRequest(r.Context(), s)
+	if b.missing != nil && (err != nil || !g.mayContinue(r.Context(), s, b.spec, req)) {
+		return b.missing
+	}
 	if err != nil {
 		return err
 	}
@@ -101,6 +106,8 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.Subm
 	if spec, b.notes, err = job.ParseWithNotes(b.file, "", b.set...); err != nil {
 		return nil, describeJobErrors(err)
 	}
+	b.spec = spec
+	_ = b.spec.NameStore(b.key, job.StoreID) // the leader reports a store that lacks its key
 	start := &rpcpb.StartRequest{ResumeName: b.Resume, StartName: spec.What.Start.From, FromScratch: b.FromScratch}
 	resume, err := b.findResume(ctx, s)
 	if err == nil {

@@ -1,9 +1,11 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -11,11 +13,31 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // sharedPlaces lists the places that a submission can name, for errors.
 const sharedPlaces = "a place that the workers reach: " + place.Forms
+
+// unknownSource is a folder that no store has. It stands in for a job of an earlier cluster, so the
+// worker either continues the store's run or fails the job.
+const unknownSource = "source-unknown-to-this-cluster"
+
+// searchLimit bounds the search of a store for an earlier attempt.
+const searchLimit = 10 * time.Second
+
+// mayContinue reports whether a submission has an earlier attempt, and so does not need its
+// sources. It looks into the store only after the leader has let the caller write there.
+func (g *Gateway) mayContinue(ctx context.Context, s *session, spec job.Spec, r *rpcpb.SubmitJobRequest) bool {
+	if g.HasRunFrom == nil || r.Start.FromScratch || spec.How.Store == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchLimit)
+	defer cancel()
+	_, err := s.Check(ctx, r)
+	return err == nil && g.HasRunFrom(ctx, spec, job.StartNames{ResumeName: r.Start.ResumeName, StartName: r.Start.StartName})
+}
 
 // findResume returns the URL of the run or checkpoint from which a submission continues.
 func (b *submission) findResume(ctx context.Context, s *session) (string, error) {
@@ -40,7 +62,8 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 	id, dir := client.SplitName(run)
 	j, err := s.Get(ctx, id)
 	if status.Code(err) == codes.NotFound {
-		return "", refuseValue(field, name, "the id or key of a job, or "+sharedPlaces)
+		b.missing = cmp.Or(b.missing, refuseValue(field, name, "the id or key of a job, or "+sharedPlaces))
+		return strings.TrimRight(b.spec.How.Store, "/") + "/" + unknownSource, nil
 	} else if err != nil {
 		return "", fmt.Errorf("%s: %w", field, err)
 	}

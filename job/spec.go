@@ -1,7 +1,8 @@
 // Package job defines the job file, with its defaults, validation and digest.
 //
 // A job file has two halves. "What" determines the bits of the result; its hash is the job digest.
-// "How" says where the job runs, and with which resources. No bit of the result changes with it.
+// "How" says where the job runs, and with which resources. It does not affect the weights, unless
+// it selects another device or other library versions.
 // Some of its fields can change while the job runs, and the others when it is resumed.
 //
 // Begin with Parse, which returns a Spec.
@@ -125,7 +126,8 @@ type Negatives struct {
 // PreemptPause is the value of how.preempt that lets a job of higher priority have all workers.
 const PreemptPause = "pause"
 
-// How describes where the job runs, and with which resources. It changes no bit of the result.
+// How describes where the job runs, and with which resources. Only Device and Python can affect
+// the weights.
 type How struct {
 	// where checkpoints are written. A local run may leave it empty; a submitted job needs it.
 	Store      string     `yaml:"store" json:"store"`

@@ -79,8 +79,10 @@ what:
   # isa: avx2                  # limit of the CPU instruction set, so that different machines compute the same bits:
   #                            # avx2, avx512, avx512_bf16, amx; by default there is no limit
 
-# How says where the job runs, and with which resources. It changes no bit of the result. `ringleader job set` changes queue,
-# labels, priority, limits and retention of a submitted job; the other fields can change when you resume it.
+# How says where the job runs, and with which resources. It does not affect the weights, unless
+# how.device or how.python selects another device or other library versions. `ringleader job set`
+# changes queue, labels, priority, limits and retention of a submitted job; the other
+# fields can change when you resume it.
 how:
   # store: s3://bucket/{id}    # where checkpoints go: one store for each job. {name}, {key} and {id} are those of the job.
   #                            # Needed by clusters whose coordinators have no --stores

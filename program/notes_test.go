@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -182,6 +183,7 @@ func TestWorkersCompareImports(t *testing.T) {
 
 // A module that each process writes to a file with a random name is not a missing package.
 func TestGeneratedModule(t *testing.T) {
+	slowtest.Mark(t)
 	for _, c := range []struct{ name, code, want string }{
 		{"'layer'", "'SIZE = 1'", ""},
 		{"os.path.basename(file.name)[:-3]", "'SIZE = 1'", ""},

@@ -63,7 +63,8 @@ func (h *httpFlags) serveGateway(ctx context.Context, node *coordinator.Coordina
 		return nil, err
 	}
 	g := gateway.New(gateway.Config{Coordinators: []string{node.Addr()}, TLS: h.cert != "", Log: log, ReadCurves: readCurvesBelow(stores),
-		Metrics: promhttp.HandlerFor(newMetricsRegistry(node.Metrics()), promhttp.HandlerOpts{}), Ready: func(context.Context) error {
+		HasRunFrom: opener.HasRunFrom,
+		Metrics:    promhttp.HandlerFor(newMetricsRegistry(node.Metrics()), promhttp.HandlerOpts{}), Ready: func(context.Context) error {
 			if !node.KnowsLeader() {
 				return errors.New("no leader is known")
 			}

@@ -132,7 +132,9 @@ func (l *localFlags) readJob(ctx context.Context) (err error) {
 		l.Job, l.Notes, err = backends.ReadJob(l.jobFile, l.set)
 		return err
 	}
-	l.Job, l.Notes, err = opener.ReadStoredJob(ctx, l.set, l.Resume, cmp.Or(backends.FindAssignedStore(l.set), l.Dir))
+	l.Job, l.Notes, err = opener.ReadStoredJob(ctx, l.set, backends.StartRequest{
+		StartNames: l.Names, Resume: l.Resume, Fork: l.Fork, Store: cmp.Or(backends.FindAssignedStore(l.set), l.Dir),
+	})
 	if err != nil || l.Job.How.Store != "" || !place.Of(backends.FindPlace(l.Resume)).Within(place.Of(backends.FindPlace(l.Dir))) {
 		return err
 	}

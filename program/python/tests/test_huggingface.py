@@ -269,11 +269,21 @@ class Trainer(Trainer):
         ("self.args.distributed_state.num_processes", "PartialState.num_processes"),
         ("self.accelerator.state.num_processes", "AcceleratorState.num_processes"),
         ("os.getenv('WORLD_SIZE')", "the variable WORLD_SIZE"),
+        ("os.environ.copy().get('WORLD_SIZE')", "the variable WORLD_SIZE"),
+        ("dict(os.environ).get('LOCAL_WORLD_SIZE')", "the variable LOCAL_WORLD_SIZE"),
+        ("self.args.parallel_mode", "TrainingArguments.parallel_mode"),
+        ("self.get_total_train_batch_size(self.args)", "Trainer.get_total_train_batch_size"),
+        (
+            "transformers.trainer_utils.total_processes_number(-1)",
+            "transformers.trainer_utils.total_processes_number",
+        ),
     ],
 )
 def test_other_ways_to_the_number_of_processes_warn(question: str, name: str) -> None:
+    if "batch_size" in name and not hasattr(transformers.Trainer, "get_total_train_batch_size"):
+        pytest.skip("this version of transformers lacks the method")
     source = f"""{BASE}arguments.update(per_device_train_batch_size=4)
-import accelerate, os
+import accelerate, os, transformers
 class Trainer(Trainer):
     def create_optimizer(self, *arguments):
         {question}

@@ -8,6 +8,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import torch
+from ringleader_lane.torch import lazy_cuda
+from ringleader_lane.usercode.world import World, take_notes
 from trainerjobs import Run, inspect_source, list_notes, read_refusal
 
 PACKAGE = os.environ.get("LIGHTNING", "lightning.pytorch")
@@ -469,3 +472,33 @@ def test_a_change_between_a_validation_and_its_checkpoint_is_named(hook: str) ->
     run = Run(BASE + halving, size=8, shards=1, best={"min": "val_loss"})
     assert "other weights than its validation" in run.notes
     assert hook in run.notes
+
+
+@pytest.mark.parametrize(
+    ("question", "name"),
+    [
+        ("self.trainer.device_ids", "Trainer.device_ids"),
+        ("self.trainer.distributed_sampler_kwargs", "Trainer.distributed_sampler_kwargs"),
+        ("getattr(self.trainer.strategy, 'num_processes', 1)", "Strategy.num_processes"),
+        ("getattr(self.trainer.strategy, 'parallel_devices', [0])", "Strategy.parallel_devices"),
+        ("assert getattr(self.trainer.strategy, 'world_size', 1) == 2", ""),
+        ("import os; os.environ.copy()", ""),
+    ],
+)
+def test_other_ways_to_the_number_of_processes_warn(question: str, name: str) -> None:
+    source = f"""{BASE}
+    def schedule(self, sgd):
+        {question}
+        return sgd
+loading.update(batch_size=4)"""
+    assert (f"{name}, which is that of one process" in Run(source, nproc=2).notes) == bool(name)
+
+
+def test_the_device_count_warns(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lazy_cuda, "has_gpu", lambda: True)
+    monkeypatch.setattr(World, "asked", set())
+    monkeypatch.setattr(World, "told", set())
+    with lazy_cuda.answer_for_gpu():
+        assert torch.cuda.device_count() == 1
+    assert "device_count" not in str(take_notes(1))
+    assert "reads torch.cuda.device_count(), which is that of one" in str(take_notes(2))

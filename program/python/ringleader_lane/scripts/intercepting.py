@@ -24,7 +24,7 @@ from ..torch.private import unwrap_compiled
 from ..trainers.lightning.checks import count_devices, list_values
 from ..trainers.lightning.private import find_last_checkpoint
 from ..usercode.ownership import find_caller
-from ..usercode.world import PROPERTIES, World, patch_libraries
+from ..usercode.world import PROPERTIES, UTILITIES, World, patch_libraries
 from .tuning import find_rate
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ class Interception:
         self.patches: Patches = {"transformers.trainer": self.patch_transformers}
         self.patches |= {f"{name}.trainer.trainer": self.patch_lightning for name in LIGHTNING}
         self.patches |= {f"{name}.tuner.tuning": self.patch_tuner for name in LIGHTNING}
-        self.patches |= dict.fromkeys(PROPERTIES, patch_libraries)
+        self.patches |= dict.fromkeys((*PROPERTIES, UTILITIES), patch_libraries)
         self.patches["transformers.training_args"] = self.patch_arguments
         self.is_suspended = False  # the adapter uses the libraries as they are
 

@@ -12,11 +12,12 @@ import itertools
 import os
 import sys
 from collections.abc import Callable, Iterator
+from types import FrameType
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ..core.libraries import LIGHTNING
 from ..core.patching import replace_attributes
-from .ownership import find_caller
+from .ownership import RELAYS, SUPPLIERS, find_caller
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -37,13 +38,21 @@ RANKS = (
 RANK_NAMES = ("global_rank", "local_rank", "process_index", "local_process_index")
 SIZES = ("world_size", "num_processes")
 RANK = "its rank"
+UTILITIES = "transformers.trainer_utils"
+# Attributes of DDP's strategy. A script may try them with getattr, and fall back on one process.
+OF_STRATEGY = (*SIZES, "parallel_devices", "distributed_sampler_kwargs")
 # Further ways to learn the number, which answer for one process: modules, classes and attributes.
 SINGLE = (
     *(("accelerate.state", kind, "num_processes") for kind in ("PartialState", "AcceleratorState")),
     ("transformers.trainer", "Trainer", "get_total_train_batch_size"),
+    ("transformers.training_args", "TrainingArguments", "parallel_mode"),
+    (UTILITIES, "", "total_processes_number"),
     *((f"{name}.trainer.trainer", "Trainer", "device_ids") for name in LIGHTNING),
     *((f"{name}.trainer.trainer", "Trainer", "distributed_sampler_kwargs") for name in LIGHTNING),
-    *((f"{n}.strategies.single_device", "SingleDeviceStrategy", "world_size") for n in LIGHTNING),
+    *(
+        (f"{package}.strategies.single_device", "SingleDeviceStrategy", name)
+        for package, name in itertools.product(LIGHTNING, OF_STRATEGY)
+    ),
 )
 VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
 
@@ -93,7 +102,10 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
     @functools.wraps(plain)
     def call(*arguments: object, **keywords: object) -> object:
         if not is_compiling() and not (caller := find_caller()).is_library():
-            is_right = name in SIZES and World.size in (0, plain(*arguments))
+            # Sentence Transformers, for example, reads the mode for every script.
+            is_right = name == "parallel_mode" and caller.package in SUPPLIERS
+            with contextlib.suppress(AttributeError):
+                is_right |= name in SIZES and World.size in (0, plain(*arguments))
             if not is_right:
                 (World.asked if what else World.gatherers).add(what or caller.describe())
         return plain(*arguments, **keywords)
@@ -112,8 +124,9 @@ def patch_libraries(_: object = None) -> None:
             watch_calls(found, name, RANK)
     for module, kind, name in SINGLE:
         found = getattr(sys.modules.get(module), "__dict__", {}).get(kind)
-        if found and (name in SIZES or hasattr(found, name)):
-            watch_calls(found, name, f"{kind}.{name}")
+        found = found if kind else sys.modules.get(module)
+        if found and (name in OF_STRATEGY or hasattr(found, name)):
+            watch_calls(found, name, f"{kind or module}.{name}")
     watch_variables()
     if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
         loader = sys.modules["accelerate.data_loader"].DataLoaderShard
@@ -135,6 +148,17 @@ def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractCont
     return replace_attributes(type(accelerator), **told)
 
 
+def list_copied(frame: FrameType) -> list[str]:
+    """Returns the VARIABLES that a function names, if it reads PATH only to copy the environment.
+
+    Reads of the copy cannot be watched, and most copies are merely passed to a subprocess.
+    """
+    while frame.f_globals.get("__name__") in RELAYS and frame.f_back:
+        frame = frame.f_back
+    named = frame.f_code.co_consts
+    return [name for name in VARIABLES if name in named and "PATH" not in named]
+
+
 @functools.cache
 def watch_variables() -> None:
     """A launcher would set VARIABLES, and Accelerate would then form a group of its own."""
@@ -144,6 +168,8 @@ def watch_variables() -> None:
     def read(environment: Any, name: str) -> object:
         if name in VARIABLES and not is_compiling() and not find_caller().is_library():
             World.asked.add(f"the variable {name}")
+        elif name == "PATH" and not is_compiling() and not find_caller().is_library():
+            World.asked.update(f"the variable {n}" for n in list_copied(sys._getframe(1)))
         return plain(environment, name)
 
     kind.__getitem__ = read
