@@ -32,11 +32,12 @@ func (r *Region) Offset(part []byte) (offset int, inside bool) {
 func SumInPlace[T Number](
 	ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T, region *Region,
 ) error {
-	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{true, region})
+	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{lent: true, region: region})
 }
 
-// loan says how links may use the memory of an operation: see Frame.Lent and Frame.Region.
+// loan says how links may use the memory of an operation: see Lent, Region and Narrow of Frame.
 type loan struct {
 	lent   bool
 	region *Region
+	narrow bool
 }

@@ -110,6 +110,11 @@ func (g *Group) ConnectLevels(ctx context.Context, machines Machines, open OpenR
 	})
 }
 
+// AllowFewerFrames makes the two levels cut sums into fewer, longer frames, and lets MaxInt8 use
+// them too. Members before version 0.9 expect other frames. All members call it between the same
+// two operations. It has no effect on a group without levels.
+func (g *Group) AllowFewerFrames() { g.fewerFrames = true }
+
 // verdictWait is how long a member that cannot open a level waits for the gang's ring to name the
 // cause. That ring notices each death, while the peer of the level may only have given up.
 const verdictWait = time.Second
@@ -160,6 +165,17 @@ func (g *Group) openLevels(ctx context.Context, levels []*ring, open OpenRing) b
 // is busy while a machine adds and gathers.
 const maxSlices = 4
 
+// countSlices returns the number of slices of a sum. Each member should still send a long segment
+// in a hop between machines, because a short frame costs more than its bytes. Before version 0.9,
+// the members of a machine only had to send that much together.
+func (g *Group) countSlices(bytes int) int {
+	senders := g.far.size
+	if g.fewerFrames {
+		senders = g.cfg.Size
+	}
+	return min(max(bytes/(senders*longSegment), 1), maxSlices)
+}
+
 // sumInLevels is allReduce over the two levels. It returns false if the group has ended.
 func sumInLevels[T Number](ctx context.Context, g *Group, tag Tag, data []T, into combine[T], memory loan) bool {
 	scatter := func(tag Tag, lo, hi int) bool {
@@ -187,8 +203,7 @@ type machineStage func(tag Tag, lo, hi int) bool
 func sumAcross[T Number](
 	ctx context.Context, g *Group, tag Tag, data []T, into combine[T], memory loan, scatter, gather machineStage,
 ) bool {
-	// The members of a machine share its card, so together they send a long segment in each hop.
-	cut := layout{n: len(data), members: min(max(len(data)*sizeOf[T]()/(g.far.size*longSegment), 1), maxSlices)}
+	cut := layout{n: len(data), members: g.countSlices(len(data) * sizeOf[T]())}
 	slice := func(i int) (tagged Tag, lo, hi int) {
 		tagged = tag
 		tagged.Chunk = uint32(i) << 24

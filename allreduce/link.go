@@ -78,6 +78,12 @@ type Frame struct {
 	// Region is the memory of a lent payload, or nil. The link may let the peer read the payload
 	// there, without a checksum: see SumInPlace.
 	Region *Region
+	// Narrow means that the payload consists of int32 that are expected to fit into 24 bits, so the
+	// link may send 3 bytes for each. It delivers the payload unchanged even if some do not fit.
+	// Peers before version 0.9 cannot receive such frames.
+	Narrow bool
+	// Omitted is the number of payload bytes that did not have to travel. Links set it at both ends.
+	Omitted int
 
 	payloadSum uint32 // CRC32C of the payload, valid if summed is true
 	summed     bool

@@ -70,13 +70,13 @@ func SumThrough[T Number](
 				return ok
 			}
 			sum = viewAs[T](result)
-			return sumInOnePass(ctx, p, tag, sum, sources)
+			return sumInOnePass(ctx, p, tag, sum, sources, loan{lent: true, narrow: w.Narrow})
 		})
 	}
 	if sum != nil || err != nil {
 		return sum, err
 	}
-	return data, SumInPlace(ctx, g, step, bucket, data, region)
+	return data, allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{lent: true, region: region, narrow: w.Narrow})
 }
 
 func viewAs[T Number](memory []byte) []T {
@@ -85,7 +85,7 @@ func viewAs[T Number](memory []byte) []T {
 
 // sumInOnePass writes the sum of the sources over the whole gang to sum. It returns false if the
 // group has ended.
-func sumInOnePass[T Number](ctx context.Context, p *onePass, tag Tag, sum []T, sources [][]byte) bool {
+func sumInOnePass[T Number](ctx context.Context, p *onePass, tag Tag, sum []T, sources [][]byte, memory loan) bool {
 	r, vectors := p.ring, make([][]T, len(sources))
 	for i, source := range sources {
 		vectors[i] = viewAs[T](source)
@@ -101,7 +101,7 @@ func sumInOnePass[T Number](ctx context.Context, p *onePass, tag Tag, sum []T, s
 	if r.g.far == nil {
 		ok = addSegment(tag, 0, len(sum))
 	} else {
-		ok = sumAcross(ctx, r.g, tag, sum, vectoradd.Add, loan{lent: true}, addSegment, func(Tag, int, int) bool { return true })
+		ok = sumAcross(ctx, r.g, tag, sum, vectoradd.Add, memory, addSegment, func(Tag, int, int) bool { return true })
 	}
 	if ok {
 		_, ok = tellAll(ctx, r, tag, signalAdded, struct{}{})

@@ -55,7 +55,8 @@ func allReduce[T Number](
 	}
 	tag := g.newTag(step, bucket)
 	return g.runExclusive(func() bool {
-		if memory.lent && g.near != nil {
+		_, areExponents := any(data).([]int8)
+		if g.near != nil && (memory.lent || areExponents && g.fewerFrames) {
 			return sumInLevels(ctx, g, tag, data, into, memory)
 		}
 		return g.gang.run(ctx, planSum(g.gang, tag, data, into, memory))

@@ -33,7 +33,7 @@ func newChunkSender(r *ring, op *operation) *chunkSender {
 		ready:   make(chan uint32, received),
 		wake:    make(chan struct{}, 1),
 		sending: make(chan struct{}, 1),
-		frame:   Frame{Payload: make(Payload, 1), Lent: op.lent, Region: op.region},
+		frame:   Frame{Payload: make(Payload, 1), Lent: op.lent, Region: op.region, Narrow: op.narrow},
 	}
 }
 

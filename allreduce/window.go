@@ -19,6 +19,8 @@ import (
 type Window struct {
 	// Largest is the size in bytes up to which sums use the window, the same for all members.
 	Largest int
+	// Narrow sets Frame.Narrow in all sums that are given this window, even if they take the ring.
+	Narrow bool
 	// Release returns when the caller no longer reads any sum in the window. It may be nil.
 	Release func() error
 	// Pin prepares new memory for a device. It may be nil. After an error, sums take the ring.

@@ -20,7 +20,7 @@ import (
 type Report struct {
 	Steps     ringleader.Step `json:"steps"`
 	FinalLoss float64         `json:"final_loss"`
-	// steps whose sums needed a second pass: what.reduction exact32 and exact16
+	// steps whose sums needed a second pass: what.reduction exact32, exact24 and exact16
 	Widened     int64  `json:"widened_steps,omitempty"`
 	StateDigest string `json:"state_digest"`
 	Checkpoint  string `json:"checkpoint"`

@@ -42,6 +42,6 @@ func demandOf(s *job.Spec) *logpb.Demand {
 		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
 		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
 		Where: s.How.Where.Map(), Program: s.What.HasProgram(), Builds: s.What.Program.Environment != "",
-		Secrets: s.How.Secrets.List(), Precision: s.What.Precision,
+		Secrets: s.How.Secrets.List(), Precision: s.What.Precision, Exact24: s.What.Reduction == "exact24",
 	}
 }

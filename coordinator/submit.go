@@ -143,6 +143,9 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 				"and a coordinator is of an earlier version, in which people share their keys", n.Key, state.ErrExists)
 		}
 	}
+	if err := n.checkReduction(ctx, c.Demand); err != nil {
+		return nil, nil, err
+	}
 	c.Demand.KeepExtremes = spec.GuessesBest() && (c.Demand.KeepBest == 0 || n.l.c.requireLogVersion(ctx, keepVersion) == nil)
 	if spec.What.HasProgram() || spec.How.Evaluate.Every > 0 { // other jobs have no scores
 		asking, cancel := context.WithTimeout(ctx, versionLimit)
@@ -154,6 +157,20 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 		return nil, nil, err
 	}
 	return c, nil, n.l.c.checkSecrets(c.Owner, c.Demand)
+}
+
+// checkReduction refuses a job that another coordinator could not read if it became the leader.
+func (n *submission) checkReduction(ctx context.Context, d *logpb.Demand) error {
+	if !d.Exact24 || n.view.LogVersion() >= exact24Version {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, versionLimit)
+	defer cancel()
+	if n.l.c.requireLogVersion(ctx, exact24Version) != nil {
+		return status.Error(codes.FailedPrecondition,
+			`what.reduction is "exact24", which needs version 0.9 or later on all coordinators; finish the upgrade, or use exact32`)
+	}
+	return nil
 }
 
 // describe returns the entry for a new job, or for a repetition of the old one, and its spec.

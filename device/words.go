@@ -11,7 +11,7 @@ import (
 type Words struct {
 	Addr  uintptr
 	N     int
-	Bytes int // of a word: 8 for exact64, 4 for exact32, 2 for exact16
+	Bytes int // of a word: 8 for exact64, 4 for exact32 and exact24, 2 for exact16
 
 	Limit     float32 // of exact64: see ToFixed
 	Exponents I8      // of the others, like Fraction: see ToBlocks32

@@ -7,7 +7,8 @@ import (
 
 // The codecs exact32 and exact16 use a common exponent e for the elements of a block. An element x
 // is sent as round(x * 2^(fraction-e)), in a word of 32 or 16 bits. Blocks have fixed offsets in
-// the flat vector, so they do not depend on buckets and members.
+// the flat vector, so they do not depend on buckets and members. exact24 is exact32 with 8 fewer
+// fraction bits: its words are int32 in memory, and all their sums fit into 24 bits.
 //
 // Exponents come from the step before. If an element is too large for its exponent, it does not
 // convert, and all members are told. Converted elements can be summed over all shards in any order.

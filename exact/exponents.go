@@ -32,6 +32,8 @@ func NarrowWords(reduction string) (wordBits, room int) {
 	switch reduction {
 	case "exact32":
 		return 32, 6
+	case "exact24":
+		return 24, 6
 	case "exact16":
 		return 16, 4
 	}

@@ -26,7 +26,7 @@ func (s *Spec) replaceFormerValues() (notes []string) {
 	replace("what.loss.weights", &w.Loss.Weights, "seed", "positions")
 	replace("what.model.preset", &w.Model.Preset, formerPreset, "pinnerformer")
 	replace("what.reduction", &w.Reduction, "float32", "exact32")
-	if w.Shards > maxShards16 {
+	if w.Shards > maxNarrowShards {
 		replace("what.reduction", &w.Reduction, "bfloat16", "exact32")
 	} else {
 		replace("what.reduction", &w.Reduction, "bfloat16", "exact16")

@@ -130,7 +130,7 @@ func TestParseRefuses(t *testing.T) {
 		{"what.loss.horizon_days=0", "what.loss.horizon_days is 0"},
 		{"what.negatives.in_batch=-1", "what.negatives.in_batch is -1"},
 		{"what.precision=float16", "allowed: float32, bfloat16"},
-		{"what.reduction=exact8", "allowed: exact64, exact32, exact16"},
+		{"what.reduction=exact8", "allowed: exact64, exact32, exact24, exact16"},
 		{"what.mixed=maybe", "allowed: refuse, allow"},
 		{"what.isa=sse", "allowed: avx2, avx512, avx512_bf16, amx"},
 		{"what.epochs=3", "what.steps is 10 and what.epochs is 3; want exactly one"},
@@ -165,14 +165,14 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// TestReductions: exact16 is limited in the number of shards, because the sum has 16 bits.
+// TestReductions: exact24 and exact16 are limited in the number of shards, which share their bits.
 func TestReductions(t *testing.T) {
 	for _, c := range []struct {
 		reduction, shards string
 		ok                bool
-	}{{"exact64", "4096", true}, {"exact32", "4096", true}, {"exact16", "256", true}, {"exact16", "257", false}} {
+	}{{"exact64", "4096", true}, {"exact32", "4096", true}, {"exact24", "256", true}, {"exact24", "257", false}, {"exact16", "256", true}, {"exact16", "257", false}} {
 		_, err := job.Parse([]byte(minimal), "/jobs", "what.reduction="+c.reduction, "what.shards="+c.shards, "how.workers.max=1")
-		if (err == nil) != c.ok || err != nil && !strings.Contains(err.Error(), `what.reduction is "exact16" with what.shards 257; want at most 256 shards`) {
+		if (err == nil) != c.ok || err != nil && !strings.Contains(err.Error(), `what.reduction is "`+c.reduction+`" with what.shards 257; want at most 256 shards`) {
 			t.Errorf("%s with %s shards: %v", c.reduction, c.shards, err)
 		}
 	}

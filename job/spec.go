@@ -54,7 +54,7 @@ type What struct {
 
 	// type of the operands of matrix products: float32 or bfloat16. Sums and state are float32.
 	Precision string `yaml:"precision" json:"precision"`
-	// how gradients are summed: exact64, exact32 or exact16, the bits of a parameter in a message
+	// how gradients are summed: exact64, exact32, exact24 or exact16, by the bits that are sent
 	Reduction string `yaml:"reduction" json:"reduction"`
 	// refuse or allow: workers of several numerics classes in one job
 	Mixed string `yaml:"mixed" json:"mixed"`

@@ -73,8 +73,8 @@ what:
 
   # precision: float32         # of the operands of matrix products. bfloat16 is faster if the processor has instructions
   #                            # for it (AVX512-BF16, AMX). Sums, parameters and moments are always float32
-  reduction: exact32           # integers in which gradients are summed: 4 bytes a parameter. exact16 has 2, and
-                               # exact64, the default, has 8
+  reduction: exact32           # integers in which gradients are summed: 4 bytes a parameter. exact24 sends 3,
+                               # exact16 has 2, and exact64, the default, has 8
   # mixed: refuse              # or allow: workers whose results differ in the last bits, such as CPUs and GPUs
   # isa: avx2                  # limit of the CPU instruction set, so that different machines compute the same bits:
   #                            # avx2, avx512, avx512_bf16, amx; by default there is no limit

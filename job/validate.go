@@ -134,10 +134,10 @@ func (c *checker) checkWhat(w *What) {
 		c.addError("what.steps", "is %d and what.epochs is %d; want exactly one of them given", w.Steps, w.Epochs)
 	}
 	c.checkChoice("what.precision", w.Precision, "float32", "bfloat16")
-	c.checkChoice("what.reduction", w.Reduction, "exact64", "exact32", "exact16")
-	if w.Reduction == "exact16" && w.Shards > maxShards16 {
-		c.addError("what.reduction", "is \"exact16\" with what.shards %d; want at most %d shards, "+
-			"because the sum has 16 bits", w.Shards, maxShards16)
+	c.checkChoice("what.reduction", w.Reduction, "exact64", "exact32", "exact24", "exact16")
+	if (w.Reduction == "exact24" || w.Reduction == "exact16") && w.Shards > maxNarrowShards {
+		c.addError("what.reduction", "is %q with what.shards %d; want at most %d shards, "+
+			"because the sum has %s bits", w.Reduction, w.Shards, maxNarrowShards, strings.TrimPrefix(w.Reduction, "exact"))
 	}
 	c.checkChoice("what.mixed", w.Mixed, "refuse", "allow")
 	if w.ISA != "" {
@@ -149,7 +149,7 @@ const (
 	maxShards = 1 << 12 // a trailer has lanes for every shard
 	maxSteps  = 1 << 40
 
-	maxShards16 = 1 << 8 // with exact16: then a shard's elements have 7 bits and a sign
+	maxNarrowShards = 1 << 8 // then a shard's elements have 7 bits and a sign, or 15 with exact24
 )
 
 func (c *checker) checkModel(m *Model) {

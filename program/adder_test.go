@@ -65,7 +65,7 @@ func trainOneByOne(t *testing.T, s *studio, o Options) ringleader.Digest {
 
 func TestWordsAreThoseOfTheTrainer(t *testing.T) {
 	s := newStudio(t, pythontest.NumPy(t))
-	for _, reduction := range []string{"exact32", "exact16", "exact64"} {
+	for _, reduction := range []string{"exact32", "exact24", "exact16", "exact64"} {
 		for _, c := range []struct {
 			builtIn       bool
 			device        string

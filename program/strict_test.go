@@ -98,7 +98,10 @@ func TestBreakAtEachWait(t *testing.T) {
 def model(config):
     return nn.Sequential(nn.Linear(4, 6), nn.BatchNorm1d(6), nn.Dropout(0.2), nn.Linear(6, 1))
 `
+	narrow := s.recipeOptions(normed)
+	narrow.What.Reduction = "exact24"
 	for name, o := range map[string]Options{
+		"exact24":       narrow,
 		"own optimizer": s.recipeOptions(normed),
 		"built-in":      withBuiltIn(s.recipeOptions(normed)),
 		"joint loss":    s.jointOptions(t, smallEvaluation),

@@ -140,7 +140,8 @@ func (g *gradients) describeScratch(size int) training.Words {
 	default:
 		sum.Bytes = 4
 	}
-	sum.Fraction, sum.Exponents = exact.Fraction(8*sum.Bytes, terms), make([]int8, blocks)
+	bits, _ := exact.NarrowWords(w.Reduction)
+	sum.Fraction, sum.Exponents = exact.Fraction(bits, terms), make([]int8, blocks)
 	if sum.Seen = slices.Repeat([]int8{exact.MinExponent}, blocks); len(g.exponents) == blocks {
 		copy(sum.Exponents, g.exponents)
 	}

@@ -59,7 +59,7 @@ func newPlantedJob(s *studio, step, example int) *plantedJob {
 
 func TestCheckedStepFindsAWrongConversion(t *testing.T) {
 	s := newStudio(t, pythontest.NumPy(t))
-	for _, reduction := range []string{"exact32", "exact16", "exact64"} {
+	for _, reduction := range []string{"exact32", "exact24", "exact16", "exact64"} {
 		j := newPlantedJob(s, 2, 0)
 		j.What.Reduction = reduction
 		p, err := s.open(t, j.Options)

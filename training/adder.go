@@ -28,7 +28,7 @@ var ErrOneByOne = errors.New("the shards must be computed one by one")
 // Words is the sum of a lane, in memory that other processes can map.
 type Words struct {
 	File  *os.File // has a word for each parameter
-	Bytes int      // of a word: 8 for exact64, 4 for exact32, 2 for exact16
+	Bytes int      // of a word: 8 for exact64, 4 for exact32 and exact24, 2 for exact16
 	Empty bool     // the words have any values, and stand for 0
 
 	Limit     float32 // of exact64

@@ -332,6 +332,7 @@ func (a *agent) registration() *rpcpb.Register {
 		SplitsSegments: true,
 		Probes:         true,
 		Forks:          true,
+		Exact24:        true,
 		ChoosesStart:   a.cfg.ChooseStart != nil,
 		Version:        a.cfg.Program,
 		NoPrograms:     a.cfg.NoPrograms,

@@ -41,6 +41,9 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 			return err
 		}
 	}
+	if g.protocol >= protocol09 {
+		g.group.AllowFewerFrames()
+	}
 	if g.size > 1 && g.protocol >= protocol08 && (machines.HaveLevels() || len(machines) == 1) {
 		g.group.AllowOnePass(g.fewestForOnePass())
 	}

@@ -149,9 +149,11 @@ type countedLink struct {
 
 // Send implements allreduce.Link.
 func (l *countedLink) Send(ctx context.Context, f *allreduce.Frame) error {
-	l.out.Add(float64(f.Payload.Len()))
-	l.sent += int64(f.Payload.Len())
-	return l.Link.Send(ctx, f)
+	err := l.Link.Send(ctx, f)
+	bytes := f.Payload.Len() - f.Omitted
+	l.out.Add(float64(bytes))
+	l.sent += int64(bytes)
+	return err
 }
 
 // Recv implements allreduce.Link.
@@ -169,7 +171,7 @@ func (l *countedLink) RecvInto(ctx context.Context, dst []byte) (*allreduce.Fram
 		if l.in == nil {
 			l.in = l.bytes.WithLabelValues(grpclink.Path(l.Link), "in")
 		}
-		l.in.Add(float64(f.Payload.Len()))
+		l.in.Add(float64(f.Payload.Len() - f.Omitted))
 	}
 	return f, err
 }

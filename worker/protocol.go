@@ -17,7 +17,8 @@ const (
 	protocol07
 	// protocol08 adds the one-pass sum, and Await and Sum of training.Update.
 	protocol08
-	// protocol09 adds training.Update.Gather, and the wait for a backlog of evaluations.
+	// protocol09 adds training.Update.Gather, the wait for a backlog of evaluations, and
+	// allreduce.Group.AllowFewerFrames.
 	protocol09
 
 	ownProtocol = protocol09

@@ -15,7 +15,7 @@ import (
 // A bulk connection carries the frames of a link in one direction, beside the stream. A frame is a
 // header of bulkHeader bytes, the payload, and a tag of sealBytes if the connection is encrypted.
 // The payload of an encrypted frame is sealed, and the tag proves payload and header.
-const bulkHeader = 64 // frameHeader, 5 zero bytes; but see hashAt and piece.put
+const bulkHeader = 64 // frameHeader, 5 zero bytes; but see hashAt, packedAt and piece.put
 
 // bulkConn is a connection after the handshake of both ends.
 type bulkConn struct {
@@ -39,7 +39,7 @@ type bulkSender struct {
 	bursts  bool     // pieces go through a burstWriter
 	header  [bulkHeader]byte
 	vector  [3][]byte // room for the parts of a frame
-	sealed  []byte    // the encrypted frame
+	sealed  []byte    // the encrypted or packed frame
 	unsent  []byte    // the rest of a frame whose sending was interrupted
 }
 
@@ -58,6 +58,10 @@ func (b *bulkSender) sendPiece(ctx context.Context, f *allreduce.Frame, p piece)
 	putHeader(b.header[:], f)
 	p.put(b.header[:])
 	payload := joinBuffers(f.Payload)
+	if f.Narrow {
+		payload = b.packPayload(payload)
+	}
+	f.Omitted = f.Payload.Len() - len(payload)
 	if b.hashed {
 		putHash(b.header[:], payload)
 	}
@@ -68,8 +72,8 @@ func (b *bulkSender) sendPiece(ctx context.Context, f *allreduce.Frame, p piece)
 	}
 	defer interruptAfter(ctx, b.raw.SetWriteDeadline)()
 	switch {
-	case b.splicer != nil && f.Lent && len(parts) == 0 && len(f.Payload) == 1:
-		// Only the caller's own buffer is lent, not a copy that joinBuffers has made.
+	case b.splicer != nil && f.Lent && len(parts) == 0 && len(f.Payload) == 1 && f.Omitted == 0:
+		// Only the caller's own buffer is lent, not a copy that joinBuffers or packPayload made.
 		header, rest := b.splicer.sendFrame(b.header[:], payload)
 		if len(header)+len(rest) == 0 {
 			return nil // an empty write would fail if the peer has ended the link since
@@ -122,9 +126,10 @@ func (b *bulkSender) close(drop bool) {
 // bulkReceiver receives frames. One goroutine uses it.
 type bulkReceiver struct {
 	*bulkConn
-	in     *bufio.Reader // reads headers and small frames ahead; large payloads pass it by
-	header [bulkHeader]byte
-	buffer []byte // room for the payload and its tag
+	in       *bufio.Reader // reads headers and small frames ahead; large payloads pass it by
+	header   [bulkHeader]byte
+	buffer   []byte // room for the payload and its tag
+	unpacked []byte // room for the words of a packed payload
 	// Bytes of the next frame that have arrived: of its header, and of its payload in buffer.
 	headed, filled int
 	frame          allreduce.Frame
@@ -156,11 +161,15 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 	if err != nil {
 		return nil, err
 	}
+	if b.frame.Omitted, err = countOmitted(b.header[:], n); err != nil {
+		return nil, err
+	}
+	n -= b.frame.Omitted
 	if len(b.buffer) < n+sealBytes {
 		b.buffer = append(make([]byte, 0, n+sealBytes), b.buffer[:b.filled]...)[:n+sealBytes]
 	}
 	payload := b.buffer[:n]
-	if len(into) == n && b.filled == 0 {
+	if len(into) == n && b.filled == 0 && b.frame.Omitted == 0 {
 		payload = into
 	}
 	if b.seal != nil {
@@ -181,6 +190,9 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 		if err := checkHash(b.header[:], payload); err != nil {
 			return nil, err
 		}
+	}
+	if b.frame.Omitted > 0 {
+		b.unpackPayload(into)
 	}
 	b.frame.Proved = b.seal != nil || b.hashed
 	return &b.frame, nil

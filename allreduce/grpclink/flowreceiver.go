@@ -99,6 +99,10 @@ func (r *flowReceiver) joinPieces(ctx context.Context, into []byte) (*allreduce.
 		copy(r.joined, payload) // the next call may have other memory
 		return nil, err
 	}
+	r.frame.Omitted = 0
+	for _, flow := range r.openFlows()[:r.first.count] {
+		r.frame.Omitted += flow.frame.Omitted
+	}
 	r.first = piece{}
 	r.cutFrames++
 	r.frame.Payload, r.frame.Proved = append(r.frame.Payload[:0], payload), true

@@ -44,7 +44,7 @@ type flowSender struct {
 	shares    shares
 	measured  time.Time // when the shares were last adapted
 	calm      int       // large frames since the first flow had a backlog
-	patience  int       // the value of calm from which on frames are whole
+	patience  int       // the value of calm from which on the network needs no pieces
 	cutFrames uint32    // frames sent in pieces
 	// unfinished is the number of pieces of an interrupted frame. Each of these flows sends its
 	// rest with its next piece.
@@ -71,16 +71,21 @@ func (s *flowSender) send(ctx context.Context, f *allreduce.Frame) error {
 	payload := joinBuffers(f.Payload)
 	first := piece{count: count, frameBytes: len(payload), frame: s.cutFrames}
 	s.cutFrames++
-	s.cutBytes.Add(int64(len(payload)))
 	s.adaptShares(flows)
 	parts := s.shares.cut(payload, count)
+	var omitted atomic.Int64
 	pieces, ctx := errgroup.WithContext(ctx)
 	for i, flow := range flows[:count] {
 		pieces.Go(func() error {
-			return flow.sendPiece(ctx, &allreduce.Frame{Tag: f.Tag, Payload: allreduce.Payload{parts[i]}}, first.sibling(i))
+			part := allreduce.Frame{Tag: f.Tag, Payload: allreduce.Payload{parts[i]}, Narrow: f.Narrow}
+			err := flow.sendPiece(ctx, &part, first.sibling(i))
+			omitted.Add(int64(part.Omitted))
+			return err
 		})
 	}
 	err := pieces.Wait()
+	f.Omitted = int(omitted.Load())
+	s.cutBytes.Add(int64(len(payload) - f.Omitted))
 	if s.unfinished = 0; err != nil {
 		s.unfinished = count
 	}
@@ -104,13 +109,14 @@ func (s *flowSender) adaptShares(flows []*bulkSender) {
 	}
 }
 
-// countPieces returns into how many pieces a payload should be cut. Pieces cost CPU time, so they
-// are used only if the network is slower than this sender, or if there is a core for each.
+// countPieces returns into how many pieces a payload should be cut. Pieces cost CPU time, so small
+// ones are used only if the network is slower than this sender, and large ones also if there is a
+// core for each.
 func (s *flowSender) countPieces(flows []*bulkSender, bytes int) int {
 	if s.openFlow == nil || bytes < 2*minPiece {
 		return 1
 	}
-	if s.calm++; runtime.GOMAXPROCS(0) >= maxFlows || s.shares.isSlow(0) || hasBacklog(flows[0].raw) {
+	if s.calm++; s.shares.isSlow(0) || hasBacklog(flows[0].raw) {
 		if whole := s.calm - s.patience; whole > calmFrames {
 			s.patience = calmFrames
 		} else if whole > 0 && len(flows) > 1 {
@@ -118,14 +124,18 @@ func (s *flowSender) countPieces(flows []*bulkSender, bytes int) int {
 		}
 		s.calm = 0
 	}
+	smallest := minPiece
 	if s.calm >= s.patience {
-		return 1
+		if bytes < 2*corePiece || runtime.GOMAXPROCS(0) < maxFlows {
+			return 1
+		}
+		smallest = corePiece
 	}
 	select {
 	case s.wanted <- struct{}{}:
 	default:
 	}
-	return min(len(flows), bytes/minPiece)
+	return min(len(flows), bytes/smallest)
 }
 
 // hasBacklog reports whether a socket has bytes that the network has not taken yet. It is true for

@@ -17,6 +17,8 @@ const (
 	maxFlows = 8
 	// minPiece is the size in bytes below which a piece costs more than its flow gains.
 	minPiece = 16 << 10
+	// corePiece is the size in bytes below which a piece costs more than another core gains.
+	corePiece = 128 << 10
 	// pieceAlign keeps the goroutines of two pieces out of one cache line.
 	pieceAlign = 64
 )

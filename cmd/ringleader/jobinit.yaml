@@ -38,6 +38,7 @@ what:
   steps: 1000              # optimizer updates; or epochs: passes over the data
   shards: {{printf "%-16d" .Shards}} # micro-batches of a step, and the most workers
   examples_per_shard: {{printf "%-4d" .ExamplesPerShard}} # a step has shards x examples_per_shard examples
+  # reduction: exact32     # exact24 sends a quarter less between machines, and rounds more
   optimizer:
 {{- if and (index .Functions "trainer") (not (index .Functions "dataset"))}}
     name: program          # the trainer's; job init --from-trainer writes its steps and batches

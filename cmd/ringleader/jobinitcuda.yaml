@@ -18,7 +18,7 @@ what:
   negatives:
     min_unmasked: 0.5      # a user's own items are negatives if they make up most of the draws
   precision: bfloat16      # matrix products use tensor cores; parameters and sums stay float32
-  reduction: exact32       # copies and sends half the bytes of exact64
+  reduction: exact32       # copies and sends half the bytes of exact64; exact24 sends a quarter less again
 
 # Where the job runs, and with which resources. No bit of the result changes.
 how:

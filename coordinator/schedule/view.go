@@ -106,6 +106,7 @@ type Worker struct {
 	Probes       bool   // it can probe paths, as versions from 0.8 on can
 	OtherVersion bool   // than the leader's
 	ChoosesStart bool   // it can look for an earlier attempt in a job's store
+	Exact24      bool   // it knows this reduction
 	Accepted     string // the last job for which the worker has prepared without an error
 }
 

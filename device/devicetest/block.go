@@ -24,6 +24,7 @@ func testBlocks(e *env) {
 		wantSame(e, "raised", readBuf(e, raised), want)
 		for _, shards := range []int{1, 2, 24, 1 << 12} {
 			checkBlocks(e, x, exponents, exact.Fraction(16, shards), device.Lane.ToBlocks16, device.Lane.FromBlocks16)
+			checkBlocks(e, x, exponents, exact.Fraction(24, shards), device.Lane.ToBlocks32, device.Lane.FromBlocks32)
 			checkBlocks(e, x, exponents, exact.Fraction(32, shards), device.Lane.ToBlocks32, device.Lane.FromBlocks32)
 		}
 	}

@@ -153,14 +153,34 @@ func TestEveryCutInOnePass(t *testing.T) {
 	t.Logf("%d jobs; %s", jobs, sentOnMachines.checkOnePass(t))
 }
 
+// TestEveryCutWithExact24 is TestEveryCut for packed frames between two machines, which sum in two
+// levels or in one pass.
+func TestEveryCutWithExact24(t *testing.T) {
+	if *cutEvery < 1 {
+		t.Skip("make test-cuts runs this search")
+	}
+	// Words of half the size need twice the wideModel to travel in pieces.
+	exact24 := []string{"what.reduction=exact24", "what.model.item_hidden=1024"}
+	want, jobs := undisturbedDigest(t, slices.Concat(cutJob, exact24)...), 0
+	sentOnMachines.reset()
+	for i, x := range []cut{
+		{4, flipInStep, 0, true, nothingElse, 2, 0},
+		{4, flipInLastUpdate, 1, false, nothingElse, 3, 0},
+		{4, flipInLastUpdate, 1, false, nothingElse, 2, 2},
+	} {
+		t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, i%*cutEvery, *cutEvery, true, exact24...) })
+	}
+	t.Logf("%d jobs; %s", jobs, sentOnMachines.check(t))
+}
+
 // search trains the job with a cut at each stride-th write from the first on, and returns the
 // number of jobs. It ends with the generation of the flip, unless the later ones are wanted too.
-func (x cut) search(t *testing.T, want string, first, stride int, later bool) (jobs int) {
+func (x cut) search(t *testing.T, want string, first, stride int, later bool, set ...string) (jobs int) {
 	for writes, more := first, true; more; writes += stride {
 		more = false
 		t.Run(fmt.Sprint("write ", writes), func(t *testing.T) {
 			testCluster(t, func(c *cluster) {
-				j, cable, early := x.start(c, writes)
+				j, cable, early := x.start(c, writes, set...)
 				defer func() { more = cable.hasBroken() && (later || early.Load()) }()
 				if j, got := c.waitForSuccess(j); got != want {
 					c.Errorf("wrong model: state digest %s, undisturbed %s; history:\n%s", got, want, eventsOf(j))
@@ -177,12 +197,12 @@ func (x cut) search(t *testing.T, want string, first, stride int, later bool) (j
 
 // start trains the job until a member has left the first generation. early says that the link broke
 // before that.
-func (x cut) start(c *cluster, writes int) (_ *rpcpb.JobInfo, _ *cable, early *atomic.Bool) {
+func (x cut) start(c *cluster, writes int, set ...string) (_ *rpcpb.JobInfo, _ *cable, early *atomic.Bool) {
 	names := []string{"w0", "w1", "w2", "w3"}[:x.workers]
 	k := &cable{from: names[x.from], to: names[x.to()], deafens: x.deafens}
 	left, early := make(chan struct{}), new(atomic.Bool)
 	var reported atomic.Bool
-	if c.set = x.settings(); x.then == witnessDies { // only then may the job wait for a holder
+	if c.set = slices.Concat(x.settings(), set); x.then == witnessDies { // only then may the job wait for a holder
 		c.set = append([]string{"how.deadlines.holder=3s"}, c.set...)
 	}
 	c.configure = func(cfg *worker.Config) {

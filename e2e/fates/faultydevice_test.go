@@ -140,6 +140,13 @@ func (l *lane) FromFixed(x seam.F32, acc seam.I64, divisor float64) {
 	l.Lane.FromFixed(x, acc, divisor)
 }
 
+func (l *lane) FromBlocks32(x seam.F32, acc seam.I32, exponents seam.I8, fraction int, divisor float64) {
+	if l.d.flipInUpdate.CompareAndSwap(true, false) {
+		l.d.flipState(true)
+	}
+	l.Lane.FromBlocks32(x, acc, exponents, fraction, divisor)
+}
+
 func (l *lane) AdamW(p, m, v, g seam.F32, a seam.AdamW, h seam.Hashes) {
 	if l.d.wrongUpdates.Load() {
 		a.LR = math.Nextafter32(a.LR, 1)

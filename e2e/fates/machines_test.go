@@ -156,3 +156,30 @@ func TestMachines(t *testing.T) {
 		})
 	}
 }
+
+// TestExact24BetweenMachines: exact24 sends a quarter less than exact32, and has the bits of one
+// worker.
+func TestExact24BetweenMachines(t *testing.T) {
+	slowtest.Mark(t)
+	for name, configure := range map[string]func(*worker.Config){
+		"two levels": putOnMachines,
+		"one pass":   func(cfg *worker.Config) { sumInOnePass(cfg, 2) },
+	} {
+		countSent := func(reduction string) float64 {
+			set := slices.Concat(cutJob, wideModel, []string{"what.reduction=" + reduction})
+			sentOnMachines.reset()
+			got := finalDigest(t, set, func(c *cluster) *rpcpb.JobInfo {
+				c.configure = configure
+				c.startWorkers([]string{"w0", "w1", "w2", "w3"})
+				return c.submitJob(4)
+			})
+			if want := undisturbedDigest(t, set...); got != want {
+				t.Errorf("%s, %s: state digest %s, with one worker %s", name, reduction, got, want)
+			}
+			return float64(sentOnMachines.whole["cross"])
+		}
+		if share := countSent("exact24") / countSent("exact32"); !(share > .75 && share < .751) { // exponents are not packed
+			t.Errorf("%s: exact24 sends %.4f of the bytes of exact32", name, share)
+		}
+	}
+}

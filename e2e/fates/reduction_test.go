@@ -22,7 +22,7 @@ var largeRate = []string{
 func TestReductions(t *testing.T) {
 	slowtest.Mark(t)
 	seen := map[string]string{undisturbedDigest(t): "exact64"}
-	for _, reduction := range []string{"exact32", "exact16"} {
+	for _, reduction := range []string{"exact32", "exact24", "exact16"} {
 		t.Run(reduction, func(t *testing.T) {
 			set := append([]string{"what.reduction=" + reduction}, largeRate...)
 			var widened []ringleader.Step

@@ -37,6 +37,7 @@ var comparedJobs = map[string]struct {
 	"jax":          {describeTorchJob("tree"), pythontest.Torch},
 	"numpy":        {describePlaneJob("sgd"), pythontest.NumPy},
 	"pinnerformer": {shopJob, pythontest.NumPy},
+	"exact24":      {wideShopJob, pythontest.NumPy},
 
 	"installed_script":    {"", pythontest.Torch},
 	"lightning_script":    {"", pythontest.Torch},
@@ -71,7 +72,7 @@ func TestReleasedBits(t *testing.T) {
 				return
 			}
 			old.writeFile("job.yaml", c.job)
-			if c.job == shopJob {
+			if c.job == shopJob || c.job == wideShopJob {
 				old.importFirstDay()
 			}
 			want := old.recallResult(c.python(t), fiveShards, func() string {
@@ -79,6 +80,10 @@ func TestReleasedBits(t *testing.T) {
 			})
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
+			}
+			if c.job == wideShopJob {
+				compareOnMachines(old, today, want)
+				return
 			}
 			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
 		})

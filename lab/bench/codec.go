@@ -19,16 +19,17 @@ import (
 const floatCodec = "float32"
 
 // CodecNames returns the codecs that MeasureAllreduce knows: the reductions, and the baseline.
-func CodecNames() []string { return []string{"exact64", "exact32", "exact16", floatCodec} }
+func CodecNames() []string { return []string{"exact64", "exact32", "exact24", "exact16", floatCodec} }
 
 // maxSumError returns the largest allowed difference of an element from the true sum over size
-// members. Only the words of exact16 round the values of vectorElement.
+// members. Only the words of exact24 and exact16 can round the values of vectorElement.
 func maxSumError(codec string, size int) float64 {
-	if codec != "exact16" {
+	bits, room := exact.NarrowWords(codec)
+	if bits == 0 || bits == 32 {
 		return 0
 	}
-	const exponent = 4 // values are below 1, and exact16 leaves 4 bits of room
-	return float64(size) * exact.BlockError(exponent, exact.Fraction(16, size))
+	exponent := int8(room) // values are below 1
+	return float64(size) * exact.BlockError(exponent, exact.Fraction(bits, size))
 }
 
 // sumClock times the sums of a member, and checks them. Its barriers keep the work before and after

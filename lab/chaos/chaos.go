@@ -65,6 +65,7 @@ func (o *Options) EachRound(f func(round int, s Schedule) error) error {
 		if o.Torch != "" && round%3 == 0 && round > 0 {
 			s.trainTowers(round)
 		}
+		s.Exact24 = round%9 == 1 || round%9 == 4 // never the round of a program
 		return s
 	}
 	if o.Round >= 0 {
@@ -84,6 +85,7 @@ type chaos struct {
 	opener              backends.Opener
 	dir                 string
 	recommender, recipe *subject  // recipe is nil without Options.Python
+	narrow              *subject  // the recommender with exact24; nil if no round trains it
 	towers              *subject  // nil without Options.Torch
 	server              *s3Server // nil: all checkpoints are in directories
 	report              *Report

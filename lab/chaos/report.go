@@ -64,6 +64,9 @@ func (r *RoundReport) String() string {
 	if r.OnePass {
 		cluster += ", in one pass"
 	}
+	if r.Exact24 {
+		cluster += ", exact24"
+	}
 	if r.Program {
 		cluster += ", a program"
 	}

@@ -35,6 +35,8 @@ type Schedule struct {
 	MachineSize int `json:"machine_size,omitempty"`
 	// OnePass says that the workers of a machine sum in one pass.
 	OnePass bool `json:"one_pass,omitempty"`
+	// Exact24 says that the recommender sums with this reduction.
+	Exact24 bool `json:"exact24,omitempty"`
 }
 
 // trainProgram makes a program the job of the schedule. Faults of the recommender's loss and of a
@@ -76,6 +78,9 @@ func (s Schedule) Flags() string {
 	fmt.Fprintf(&b, "--coordinators %d --workers %d", Coordinators, s.Workers)
 	for _, f := range s.Faults {
 		b.WriteString(" --fault " + f)
+	}
+	if s.Exact24 {
+		b.WriteString(" --set " + withExact24)
 	}
 	if s.VerifyEvery > 0 {
 		fmt.Fprintf(&b, " --set how.verify.every=%d", s.VerifyEvery)

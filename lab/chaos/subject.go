@@ -18,6 +18,8 @@ var recipeSource []byte
 //go:embed towers.py
 var towersSource []byte
 
+const withExact24 = "what.reduction=exact24"
+
 // subject is a job that rounds train.
 type subject struct {
 	file string
@@ -30,7 +32,16 @@ func (c *chaos) prepareSubjects(ctx context.Context) (err error) {
 	if _, err := synth.Write(filepath.Join(c.dir, "data"), synth.Options{Users: 240, Items: 120, Seed: 3}); err != nil {
 		return err
 	}
-	c.recommender, err = c.runUndisturbed(ctx, "job", "data: data\n  model: {preset: tiny, dropout: 0.1}")
+	const recommender = "data: data\n  model: {preset: tiny, dropout: 0.1}"
+	if c.recommender, err = c.runUndisturbed(ctx, "job", recommender); err != nil {
+		return err
+	}
+	err = c.options.EachRound(func(_ int, s Schedule) (err error) {
+		if s.Exact24 && c.narrow == nil {
+			c.narrow, err = c.runUndisturbed(ctx, "narrow", recommender, withExact24)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -89,6 +100,9 @@ func (c *chaos) subjectOf(s Schedule) *subject {
 	}
 	if s.Program {
 		return c.recipe
+	}
+	if s.Exact24 {
+		return c.narrow
 	}
 	return c.recommender
 }

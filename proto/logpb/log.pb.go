@@ -907,6 +907,7 @@ type Demand struct {
 	KeepExtremes  bool   `protobuf:"varint,70,opt,name=keep_extremes,json=keepExtremes,proto3" json:"keep_extremes,omitempty"`
 	Inherits      bool   `protobuf:"varint,71,opt,name=inherits,proto3" json:"inherits,omitempty"`  // the rules of version 0.7 for checkpoints apply: see coordinator/state/score.go
 	Precision     string `protobuf:"bytes,80,opt,name=precision,proto3" json:"precision,omitempty"` // what.precision; empty if a version before 0.8 has admitted the job
+	Exact24       bool   `protobuf:"varint,94,opt,name=exact24,proto3" json:"exact24,omitempty"`    // what.reduction is exact24, which versions before 0.9 cannot read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1149,6 +1150,13 @@ func (x *Demand) GetPrecision() string {
 		return x.Precision
 	}
 	return ""
+}
+
+func (x *Demand) GetExact24() bool {
+	if x != nil {
+		return x.Exact24
+	}
+	return false
 }
 
 // DataPinned completes the spec of a job whose submitter could not read the data. The first worker
@@ -3421,7 +3429,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
 	"\aown_key\x18\r \x01(\bR\x06ownKey\x12.\n" +
-	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xcf\a\n" +
+	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xe9\a\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3458,7 +3466,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\asecrets\x18< \x03(\tR\asecrets\x12#\n" +
 	"\rkeep_extremes\x18F \x01(\bR\fkeepExtremes\x12\x1a\n" +
 	"\binherits\x18G \x01(\bR\binherits\x12\x1c\n" +
-	"\tprecision\x18P \x01(\tR\tprecision\x1a8\n" +
+	"\tprecision\x18P \x01(\tR\tprecision\x12\x18\n" +
+	"\aexact24\x18^ \x01(\bR\aexact24\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -1460,6 +1460,7 @@ type Register struct {
 	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`                                                                         // absent before version 0.8
 	Probes         bool                   `protobuf:"varint,81,opt,name=probes,proto3" json:"probes,omitempty"`                                                                        // the worker knows Probe, and serves PathService
 	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`                                        // the worker knows Prepare.start
+	Exact24        bool                   `protobuf:"varint,94,opt,name=exact24,proto3" json:"exact24,omitempty"`                                                                      // the worker knows this value of what.reduction
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1602,6 +1603,13 @@ func (x *Register) GetProbes() bool {
 func (x *Register) GetChoosesStart() bool {
 	if x != nil {
 		return x.ChoosesStart
+	}
+	return false
+}
+
+func (x *Register) GetExact24() bool {
+	if x != nil {
+		return x.Exact24
 	}
 	return false
 }
@@ -3700,7 +3708,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaiting\x123\n" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
 	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoadB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x8e\x05\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xa8\x05\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3719,7 +3727,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05forks\x18\x1e \x01(\bR\x05forks\x127\n" +
 	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x12\x16\n" +
 	"\x06probes\x18Q \x01(\bR\x06probes\x12#\n" +
-	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x1a8\n" +
+	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x12\x18\n" +
+	"\aexact24\x18^ \x01(\bR\aexact24\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -43,10 +43,12 @@ func (e *Engine) openSum() (*gradientSum, error) {
 	case "exact64":
 		w := &words[int64]{}
 		return openGradientSum(e, w, fixedPoint{w, exact.Limit(e.terms())})
-	case "exact32":
+	case "exact32", "exact24":
 		w := &words[int32]{}
+		bits, _ := exact.NarrowWords(r)
+		w.window.Narrow = bits == 24
 		return openGradientSum(e, w, &blockFloat[int32]{w, e.exponents,
-			exact.Fraction(32, e.terms()), device.Lane.ToBlocks32, device.Lane.FromBlocks32})
+			exact.Fraction(bits, e.terms()), device.Lane.ToBlocks32, device.Lane.FromBlocks32})
 	case "exact16":
 		w := &words[int16]{}
 		return openGradientSum(e, w, &blockFloat[int16]{w, e.exponents,
@@ -92,10 +94,10 @@ func (c fixedPoint) writeMeanFused(l *lane, mean device.F32, lo int, count int64
 	return device.AsFused(l.ops).FromWords(mean, c.laneWords(0, lo, lo+mean.N), float64(count))
 }
 
-// blockWord is the type of an element in exact32 and exact16.
+// blockWord is the type of an element in exact32, exact24 and exact16.
 type blockWord interface{ int32 | int16 }
 
-// blockFloat is the codec of exact32 and exact16: blocks of elements share an exponent.
+// blockFloat is the codec of exact32, exact24 and exact16: blocks of elements share an exponent.
 type blockFloat[W blockWord] struct {
 	*words[W]
 	exponents  *exponents

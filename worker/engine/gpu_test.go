@@ -27,7 +27,7 @@ func openGPUGang(t *testing.T, reduction string, size int) (gang []*member) {
 // TestGPUCopies: buckets that are copied beside the ring give the CPU's bits, also in a repeated
 // pass. With work=late, a copy that no one waits for does not happen.
 func TestGPUCopies(t *testing.T) {
-	for _, reduction := range []string{"exact64", "exact32", "exact16" + withOutliers} {
+	for _, reduction := range []string{"exact64", "exact32", "exact24", "exact16" + withOutliers} {
 		want := trainGang(t, openGang(t, rand.New(rand.NewPCG(1, 2)), reduction, 1, 1024), largeStep+2)
 		for _, setting := range []string{"", "work=late", "work=late,pinning=refused"} {
 			t.Run(reduction+" "+setting, func(t *testing.T) {

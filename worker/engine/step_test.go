@@ -24,7 +24,7 @@ import (
 // placement and order of shards, or the size of buckets.
 func TestSameBits(t *testing.T) {
 	rng := rand.New(rand.NewPCG(12, 12))
-	for _, reduction := range []string{"exact64", "exact32", "exact16", "exact32" + withOutliers, "exact16" + withOutliers} {
+	for _, reduction := range []string{"exact64", "exact32", "exact16", "exact32" + withOutliers, "exact24" + withOutliers, "exact16" + withOutliers} {
 		alone := openGang(t, rng, reduction, 1, 1<<20)
 		want, widened := trainGang(t, alone, 6), alone[0].widened
 		narrow, outliers := reduction != "exact64", strings.HasSuffix(reduction, withOutliers)
@@ -71,7 +71,7 @@ func TestHooks(t *testing.T) {
 
 // TestErrorBound: the mean differs from the true mean by at most the codec's bound.
 func TestErrorBound(t *testing.T) {
-	for _, reduction := range []string{"exact64", "exact32", "exact16", "exact32" + withOutliers, "exact16" + withOutliers} {
+	for _, reduction := range []string{"exact64", "exact32", "exact16", "exact32" + withOutliers, "exact24" + withOutliers, "exact16" + withOutliers} {
 		m := openGang(t, rand.New(rand.NewPCG(1, 1)), reduction, 1, 4*exact.BlockElements)[0]
 		for step := range ringleader.Step(largeStep + 2) {
 			r, err := m.step(t)
@@ -147,7 +147,7 @@ func TestForkedExponents(t *testing.T) {
 // TestInterruptedStep: when ctx ends, Step stops in the middle of a shard, and the next Step gives
 // the same bits as without the interruption.
 func TestInterruptedStep(t *testing.T) {
-	for _, reduction := range []string{"exact64", "exact32", "exact16"} {
+	for _, reduction := range []string{"exact64", "exact32", "exact24", "exact16"} {
 		ctx, cancel := context.WithCancel(t.Context())
 		spans, stopAt := 0, 0
 		after := func(int) {
@@ -256,7 +256,7 @@ func TestJoinBuckets(t *testing.T) {
 // bits, and notices a change of the sum.
 func TestSumOnDevice(t *testing.T) {
 	group, work := openGroups(t, 1, false)[0], Work{Shards: []ringleader.Shard{4, 2, 7}}
-	for _, reduction := range []string{"exact64", "exact32", "exact16"} {
+	for _, reduction := range []string{"exact64", "exact32", "exact24", "exact16"} {
 		onHost := openTestEngine(t, reduction, 1, 4*exact.BlockElements, nil)
 		onDevice := openTestEngineOn(t, separate{openCPU(t, 1)}, reduction, 4*exact.BlockElements, nil)
 		for range 2 {

@@ -56,7 +56,7 @@ def draw_config(seed: int, device: str) -> dict[str, Any]:
         "joint": is_joint,
         "keeps_graphs": draw.random() < 0.7,
         "custom_optimizer": is_joint or draw.random() < 0.5,
-        "word_bytes": draw.choice([4, 4, 4, 2, 8]),
+        "word_bytes": draw.choice([4, 4, 3, 2, 8]),
     }
 
 

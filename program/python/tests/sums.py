@@ -13,7 +13,7 @@ from ringleader_lane.core.messages import WordsRequest
 from ringleader_lane.step.words import BLOCK, HEADER
 
 BUCKET = 8 * BLOCK
-FRACTIONS = {2: 13, 4: 29, 8: 48}  # by the bytes of a word, for up to four shards
+FRACTIONS = {2: 13, 3: 21, 4: 29, 8: 48}  # by the bytes of a word, for up to four shards
 
 
 class Memory:
@@ -33,13 +33,15 @@ class Memory:
 
 class WorkerSum:
     def __init__(self, size: int, word_bytes: int, exponents: Any) -> None:
+        self.fraction = FRACTIONS[word_bytes]
+        word_bytes += word_bytes % 2  # the words of exact24 take 4 bytes in memory
         blocks, buckets = -(-size // BLOCK), -(-size // BUCKET)
         self.files = Memory(size * word_bytes), Memory(8 * (HEADER + buckets) + 2 * blocks)
         self.words, tally = self.files[0].view(f"i{word_bytes}"), self.files[1]
         self.header = tally.view("i8", HEADER)
         self.totals = tally.view("i8", buckets, 8 * HEADER)
         self.exponents, self.seen = tally.view("i1", -1, 8 * (HEADER + buckets)).reshape(2, -1)
-        self.exponents[:], self.fraction = exponents, FRACTIONS[word_bytes]
+        self.exponents[:] = exponents
         self.request: WordsRequest = {
             "bytes": word_bytes,
             "fraction": self.fraction,
