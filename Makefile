@@ -195,7 +195,7 @@ test-releases: build ## the part of test-all that opens the files of earlier ver
 	@$(test-releases)
 
 # JOBS selects some of: dense own sparse joint stream columns lightning transformers jax numpy validated
-# pinnerformer lightning_script transformers_script installed_script.
+# pinnerformer exact24 lightning_script transformers_script installed_script.
 .PHONY: test-bits
 test-bits: build ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
 	@$(test-releases) -v -run TestReleasedBits -jobs '$(JOBS)'
@@ -223,6 +223,11 @@ bench-allreduce: build ## compare sums and steps between machines with Gloo's an
 .PHONY: bench-wire
 bench-wire: build ## the part of bench-allreduce with limited NICs and flows (BEFORE=binary adds a column); needs root
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/wire.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
+
+.PHONY: bench-between
+bench-between: build ## compare exact32, exact24 and the last release with DDP and Gloo on two machines; needs root
+	python=$$(scripts/program-python.sh) && before=$(or $(BEFORE),$$(scripts/released-build.sh)) && \
+		$$python scripts/bench/between.py --ringleader $(BIN) --before "$$before" $(BENCH)
 
 .PHONY: bench-programs
 bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 20 minutes

@@ -2,7 +2,7 @@
 (PyTorch), from a gradient in float32 to its sum. The programs run in turn.
 
   python allreduce.py [--workers 2,3,4] [--mib 1,16,64]
-                      [--codec exact32,exact64,exact16,float32]
+                      [--codec exact32,exact24,exact64,exact16,float32]
                       [--laps 3] [--rounds 7] [--json FILE]
                       [--place "one machine,between machines,slow links"]
 
@@ -27,7 +27,7 @@ def arguments():
     p.add_argument("--ringleader", default=str(ROOT / "bin" / "ringleader"))
     p.add_argument("--workers", type=numbers, default=[2, 3, 4])
     p.add_argument("--mib", type=numbers, default=[1, 16, 64])
-    p.add_argument("--codec", default="exact32,exact64,exact16,float32")
+    p.add_argument("--codec", default="exact32,exact24,exact64,exact16,float32")
     p.add_argument("--place", type=lambda text: text.split(","), default=["one machine", *LINKS], help="tables to measure")
     p.add_argument("--laps", type=int, default=3)
     p.add_argument("--rounds", type=int, default=7, help="sums that are timed in each lap")
@@ -109,7 +109,7 @@ def measure(o, where, shim, spaces, found):
             peer = [sys.executable, __file__, "--gloo", "--workers", str(n)] + sizes + apart
             ours = [o.ringleader, "bench", "allreduce", "--workers", str(n), "--json", "-"] + sizes + apart
             if spaces:
-                codecs = ["--codec", "exact32,exact64,exact16"]
+                codecs = ["--codec", "exact32,exact24,exact64,exact16"]
                 programs = [("Ringleader, {codec}, encrypted", ours + codecs + ["--path", "tcp"], {}),
                             ("Ringleader, {codec}, in clear", ours + codecs + ["--path", "plain"], {})]
             else:

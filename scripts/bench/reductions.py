@@ -8,7 +8,7 @@ import json
 import statistics
 import subprocess
 
-REDUCTIONS = ("exact32", "exact64", "exact16")
+REDUCTIONS = ("exact32", "exact24", "exact64", "exact16")
 SHARDS = 4
 LAPS = 5
 
@@ -30,7 +30,7 @@ def main() -> None:
     parser.add_argument("ringleader")
     parser.add_argument("data")
     options = parser.parse_args()
-    print("| users a step |", " | ".join(REDUCTIONS), "|\n|---|---|---|---|")
+    print("| users a step |", " | ".join(REDUCTIONS), "|\n|---|" + "---|" * len(REDUCTIONS))
     for users in (64, 512):
         laps = [
             [measure_step(options.ringleader, options.data, r, users) for r in REDUCTIONS]

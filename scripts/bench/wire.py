@@ -31,22 +31,19 @@ MIB, ROUNDS, STEPS, WARM_STEPS = 32, 5, 12, 4
 
 GLOO_FLOWS = (1, 8)  # its default, and as many connections as Ringleader opens
 
-# the machines, the workers of each, and the limits
+# the machines, the workers of each, and the limits; between.py has further cases
 SUMS = [
-    (2, 1, Limits(500, 100)),
     (3, 1, Limits(500, 100)),
     (2, 1, Limits(500, 100, 10)),
     (3, 1, Limits(500, 100, 10)),
     (2, 1, Limits(2500, 500)),
-    (2, 4, Limits(500)),
-    (2, 1, Limits(1000)),
 ]
 # the limits, the seconds of a backward pass, the job's shards, and whether the first layer is last
 PROGRAMS = [
     (Limits(2500, 500), 0.15, 2, False),
+    (Limits(2500, 500), 0.15, 8, False),
     (Limits(200), 1.0, 2, True),
-    (Limits(1000), 0.25, 2, False),
-    (Limits(1000), 0.25, 8, False),
+    (Limits(200), 1.0, 8, True),
 ]
 
 Binaries = dict[str, str]  # by the title of a column
@@ -170,8 +167,14 @@ def read_step_seconds(folder: Path) -> float:
     return statistics.median(seconds)
 
 
-def time_step(
-    binary: str | None, places: list[str], shards: int, config: dict[str, Any], flows: int = 1
+def time_step(  # noqa: PLR0913
+    binary: str | None,
+    places: list[str],
+    shards: int,
+    config: dict[str, Any],
+    flows: int = 1,
+    *,
+    reduction: str = "exact32",
 ) -> tuple[float, str]:
     """Returns the seconds of a step and the digest. Without a binary, PyTorch trains."""
     with tempfile.TemporaryDirectory() as name:
@@ -181,6 +184,7 @@ def time_step(
         if binary:
             program = {"file": str(SLEEPING), "config": config}
             sizes = {
+                "reduction": reduction,
                 "steps": STEPS,
                 "shards": shards,
                 "examples_per_shard": 8 * len(places) // shards,
@@ -214,6 +218,8 @@ def measure_steps(binaries: Binaries, _: int) -> str:
                 (time_step(None, names, shards, config, n)[0], n) for n in list_gloo_flows(limits)
             )
             ours = [time_step(b, names, shards, config)[0] for b in binaries.values()]
+            newest = [*binaries.values()][-1]
+            ours.append(time_step(newest, names, shards, config, reduction="exact24")[0])
         model = f"{backward} s" + (", first layer declared last" if first_is_last else "")
         rows.append(
             [
@@ -226,7 +232,7 @@ def measure_steps(binaries: Binaries, _: int) -> str:
             ]
         )
     titles = ["Mbit/s", "backward pass", "shards", "DDP", "its connections"]
-    return format_table([*titles, *binaries], rows)
+    return format_table([*titles, *binaries, "with `exact24`"], rows)
 
 
 def measure_pinnerformer(binaries: Binaries, _: int) -> str:
