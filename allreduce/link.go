@@ -82,7 +82,7 @@ type Frame struct {
 	// link may send 3 bytes for each. It delivers the payload unchanged even if some do not fit.
 	// Peers before version 0.9 cannot receive such frames.
 	Narrow bool
-	// Omitted is the number of payload bytes that did not have to travel. Links set it at both ends.
+	// Omitted is the number of payload bytes that did not travel. Links set it at both ends.
 	Omitted int
 
 	payloadSum uint32 // CRC32C of the payload, valid if summed is true

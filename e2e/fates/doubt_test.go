@@ -202,7 +202,8 @@ func (x cut) start(c *cluster, writes int, set ...string) (_ *rpcpb.JobInfo, _ *
 	k := &cable{from: names[x.from], to: names[x.to()], deafens: x.deafens}
 	left, early := make(chan struct{}), new(atomic.Bool)
 	var reported atomic.Bool
-	if c.set = slices.Concat(x.settings(), set); x.then == witnessDies { // only then may the job wait for a holder
+	c.set = slices.Concat(x.settings(), set)
+	if x.then == witnessDies { // only then may the job wait for a holder
 		c.set = append([]string{"how.deadlines.holder=3s"}, c.set...)
 	}
 	c.configure = func(cfg *worker.Config) {

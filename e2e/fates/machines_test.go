@@ -178,7 +178,8 @@ func TestExact24BetweenMachines(t *testing.T) {
 			}
 			return float64(sentOnMachines.whole["cross"])
 		}
-		if share := countSent("exact24") / countSent("exact32"); !(share > .75 && share < .751) { // exponents are not packed
+		// The exponents are not packed.
+		if share := countSent("exact24") / countSent("exact32"); !(share > .75 && share < .751) {
 			t.Errorf("%s: exact24 sends %.4f of the bytes of exact32", name, share)
 		}
 	}

@@ -69,15 +69,27 @@ func refuseWithOldCoordinator(old, today *site) {
 	noError(today.T, err)
 	peers := strings.Join(addresses[:3], ",")
 	today.environment = append(today.environment, "RINGLEADER_COORDINATORS="+peers)
-	for i, s := range []*site{old, today, today} {
-		s.startDaemon(fmt.Sprintf("coordinator --data-dir mixed%d --bind %s --http %s --peers %s --stores %s/mixed", i, addresses[i], addresses[3+i], peers, here))
+	start := func(s *site, i int) (stop func()) {
+		return s.startDaemon(fmt.Sprintf("coordinator --data-dir mixed%d --bind %s --http %s --peers %s --stores %s/mixed",
+			i, addresses[i], addresses[3+i], peers, here))
 	}
-	noError(today.T, cluster.Poll(today.Context(), limit, "all coordinators answer", func(context.Context) (bool, error) {
-		list, _ := today.tryCommand("coordinator list") // fails until one leads
-		return strings.Count(list, "follows") == 2, nil
-	}))
-	_, err = today.tryCommand("job submit job.yaml" + withExact24)
-	if today.Log(err); err == nil || !strings.Contains(err.Error(), `what.reduction is "exact24"`) {
-		today.Error("want a refusal that names the reduction")
+	awaitFollowers := func(n int) {
+		noError(today.T, cluster.Poll(today.Context(), limit, "a leader has its followers", func(context.Context) (bool, error) {
+			list, _ := today.tryCommand("coordinator list") // fails until one leads
+			return strings.Contains(list, "leads") && strings.Count(list, "follows") == n, nil
+		}))
 	}
+	wantRefusal := func() {
+		awaitFollowers(2)
+		_, err := today.tryCommand("job submit job.yaml" + withExact24)
+		if today.Log(err); err == nil || !strings.Contains(err.Error(), `what.reduction is "exact24"`) {
+			today.Error("want a refusal that names the reduction")
+		}
+	}
+	stopOld, _, _ := start(old, 0), start(today, 1), start(today, 2)
+	wantRefusal()
+	stopOld() // so that one of today's leads
+	awaitFollowers(1)
+	start(old, 0)
+	wantRefusal()
 }

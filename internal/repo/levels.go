@@ -21,6 +21,7 @@ var packageLevels = map[string]int{
 	"device/cpu/internal/...": 0,
 	"lab/chaos/internal/...":  0,
 	"lab/inject/internal/...": 0,
+	"allreduce/internal/...":  0,
 
 	"device":             1,
 	"allreduce":          1,

@@ -201,7 +201,9 @@ def time_step(  # noqa: PLR0913
                 json.dumps(config),
             ]
             ranks = [
-                subprocess.Popen(inside(p, *command, i, len(places), STEPS))
+                subprocess.Popen(
+                    inside(p, *command, i, len(places), STEPS), stdout=subprocess.DEVNULL
+                )
                 for i, p in enumerate(places)
             ]
             if [rank.wait() for rank in ranks] != [0] * len(ranks):
