@@ -346,7 +346,7 @@ test-deploy: build cuda emulation ## test deploy/ with Helm, systemd, Podman and
 	scripts/deploy/test.sh
 
 .PHONY: test-kubernetes
-test-kubernetes: build cuda emulation ## run the Helm chart and the Argo example on Kubernetes with one node; needs root on Debian 12; the first run compiles Argo
+test-kubernetes: build cuda emulation ## run the Helm chart and the Argo example on Kubernetes with one node; needs root on Debian 12; the first run compiles Argo and KEDA
 	scripts/deploy/kubernetes/test.sh
 
 .PHONY: docs

@@ -97,6 +97,7 @@ func (l *leadership) finishAttach(a attaching) error {
 		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
 		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg), Probes: a.reg.Probes,
 		ChoosesStart: a.reg.ChoosesStart, Exact24: a.reg.Exact24,
+		IdleLimit: time.Duration(a.reg.ExitWhenIdleMs) * time.Millisecond,
 	}
 	if h != nil {
 		w.Holding = scheduledHolding(h, now)
@@ -106,10 +107,11 @@ func (l *leadership) finishAttach(a attaching) error {
 			l.recordInability(id, h)
 		}
 	}
+	delete(l.idleSince, id)
 	l.workers[id], l.sessions[id] = w, a.sess
 	l.due, l.attachedChanged = true, true
 	a.sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Registered{Registered: &rpcpb.Registered{
-		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(), Stores: l.c.cfg.Stores,
+		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(), Stores: l.c.cfg.Stores, Dismisses: true,
 	}}})
 	return l.recordDoubts(id, h)
 }

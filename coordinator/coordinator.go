@@ -161,6 +161,7 @@ func (c *Coordinator) serveGRPC(who *identity.Identity) {
 	)...)
 	rpcpb.RegisterCoordinatorServiceServer(c.grpc, &service{c: c})
 	rpcpb.RegisterDrainServiceServer(c.grpc, &drainService{service: service{c: c}})
+	rpcpb.RegisterDemandServiceServer(c.grpc, &demandService{service: service{c: c}})
 	rpcpb.RegisterAdmissionServiceServer(c.grpc, &admissionService{jobs: &service{c: c}})
 	rpcpb.RegisterStoreServiceServer(c.grpc, &storeService{jobs: &service{c: c}})
 	rpcpb.RegisterUpkeepServiceServer(c.grpc, &upkeepService{jobs: &service{c: c}})

@@ -152,3 +152,18 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 	}
 	return a
 }
+
+// sendDismissals tells idle workers to exit, now that the log has removed them. A worker that
+// misses the message registers again on its next stream.
+func (l *leadership) sendDismissals(idle []string) {
+	for _, id := range idle {
+		if s := l.sessions[id]; s != nil && l.isGone(id) {
+			l.c.cfg.Log.Info("dismissed an idle worker", "worker", id)
+			s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Dismiss{Dismiss: &rpcpb.Dismiss{}}})
+			delete(l.sessions, id)
+			delete(l.workers, id)
+			delete(l.idleSince, id)
+			l.attachedChanged = true
+		}
+	}
+}

@@ -63,6 +63,7 @@ type leadership struct {
 	notes      map[string]string
 	waits      map[string]schedule.Wait
 	plans      map[string]schedule.Plan
+	idleSince  map[string]time.Time
 	exclusions schedule.Exclusions
 	paths      schedule.Paths
 	unstored   map[string]time.Time  // as schedule.View.Unstored
@@ -79,6 +80,7 @@ type knowledge struct {
 	progress map[string]*rpcpb.Progress
 	halts    map[string]*rpcpb.Waiting
 	attached map[string]attachedWorker
+	loading  map[string]string // see listLoading
 }
 
 // attachedWorker is what the leader knows of a worker beyond the log.
@@ -252,7 +254,7 @@ func (l *leadership) scheduleJobs() error {
 		l.c.cfg.Decided(time.Since(began))
 		l.withdrawPauses(d.Asks)
 		l.asks, l.notes, l.prepares, l.dismissed = d.Asks, d.Notes, d.Prepares, d.Dismissed
-		l.waits, l.plans = d.Waits, d.Plans
+		l.waits, l.plans, l.idleSince = d.Waits, d.Plans, d.IdleSince
 		l.sendProbes(d.Probes)
 		for _, warning := range d.Warnings {
 			l.c.cfg.Log.Warn(warning)
@@ -281,6 +283,7 @@ func (l *leadership) scheduleJobs() error {
 				}
 			}
 		}
+		l.sendDismissals(d.Idle)
 		l.forgetPast()
 		l.sendPending()
 		if !applied {
@@ -317,7 +320,7 @@ func (l *leadership) scheduleView() schedule.View {
 	v := schedule.View{
 		State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{},
 		Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(), Plans: l.plans,
-		Halted: map[string]uint64{}, Paths: &l.paths,
+		Halted: map[string]uint64{}, Paths: &l.paths, IdleSince: l.idleSince,
 	}
 	for job, p := range l.progress {
 		if v.Steps[job] = (schedule.Progress{Generation: p.Generation, Step: p.Step}); p.Evaluates {
@@ -366,18 +369,39 @@ func (l *leadership) forgetPast() {
 // publishKnowledge shows the services what has changed.
 func (l *leadership) publishKnowledge() {
 	old := l.public.Load()
-	p := &knowledge{notes: l.notes, waits: l.waits, progress: maps.Clone(l.progress), halts: maps.Clone(l.halts), attached: old.attached}
+	p := &knowledge{notes: l.notes, waits: l.waits, progress: maps.Clone(l.progress), halts: maps.Clone(l.halts), attached: old.attached, loading: l.listLoading()}
 	if l.attachedChanged {
 		l.attachedChanged, p.attached = false, make(map[string]attachedWorker, len(l.sessions))
 		for id, s := range l.sessions {
 			p.attached[id] = attachedWorker{l.workers[id].Draining, s.version, s.programs, &s.load}
 		}
-	} else if maps.Equal(old.notes, p.notes) && maps.Equal(old.progress, p.progress) && maps.Equal(old.halts, p.halts) {
+	} else if maps.Equal(old.notes, p.notes) && maps.Equal(old.progress, p.progress) && maps.Equal(old.halts, p.halts) &&
+		maps.Equal(old.loading, p.loading) {
 		return
 	}
 	l.public.Store(p)
 	l.drained.forgetAttached(p.attached)
 	l.c.changed.notifyAll()
+}
+
+// listLoading returns, by worker, the job that it prepares for, or whose new gang has not made a
+// step yet.
+func (l *leadership) listLoading() map[string]string {
+	loading, v := map[string]string{}, l.c.fsm.View()
+	for id, w := range l.workers {
+		switch h := &w.Holding; {
+		case !w.Attached || w.Draining:
+		case h.Job == "" || h.Left:
+			if w.Asked != "" {
+				loading[id] = w.Asked
+			}
+		case h.Step < 0 && l.progress[h.Job].GetGeneration() < h.Generation:
+			if j := v.GangOf(id); j != nil && !state.Current(j).StoreOnly {
+				loading[id] = h.Job
+			}
+		}
+	}
+	return loading
 }
 
 // proposeCommand proposes one command. refused is the state's refusal; err ends the term.

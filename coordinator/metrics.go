@@ -34,7 +34,7 @@ var (
 	workers     = describeMetric("workers", "Workers by state (idle, training, draining, away) and kind of device.",
 		"state", "device")
 	workersWanted = describeMetric("workers_wanted",
-		"Workers that the jobs could use now: the sum of how.workers.max of all jobs that wait or run.", "device")
+		"Workers that the jobs could use within the limits of their queues, including busy ones.", "device")
 	jobStep     = describeMetric("job_step", "Completed steps of a job.", "job_id", "name")
 	jobStepTime = describeMetric("job_step_timestamp_seconds",
 		"Time of the newest step of a job, or of its submission.", "job_id", "name")
@@ -78,6 +78,7 @@ func (m nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	m.c.queueWait.Collect(out)
 	l.collectJobs(gauge, out)
 	l.collectWorkers(gauge)
+	l.collectDemand(gauge)
 	l.collectUsage(out)
 }
 
@@ -92,7 +93,7 @@ func oneIf(yes bool) float64 {
 type setGauge func(d *prometheus.Desc, value float64, labels ...string)
 
 func (l *leadership) collectJobs(gauge setGauge, out chan<- prometheus.Metric) {
-	states, wanted := map[logpb.JobState]int{}, map[string]int{}
+	states := map[logpb.JobState]int{}
 	for _, s := range []logpb.JobState{
 		logpb.JobState_JOB_STATE_QUEUED, logpb.JobState_JOB_STATE_RUNNING, logpb.JobState_JOB_STATE_FAILED,
 	} {
@@ -103,9 +104,6 @@ func (l *leadership) collectJobs(gauge setGauge, out chan<- prometheus.Metric) {
 		states[j.State]++
 		if state.Ended(j) {
 			continue
-		}
-		if j.State != logpb.JobState_JOB_STATE_PAUSED {
-			wanted[j.Demand.Device] += int(j.Demand.MaxWorkers)
 		}
 		labels := []string{j.Id, strings.ToValidUTF8(j.Demand.Name, "?")}
 		p := newestProgress(j, progress[j.Id])
@@ -128,9 +126,6 @@ func (l *leadership) collectJobs(gauge setGauge, out chan<- prometheus.Metric) {
 	}
 	for s, n := range states {
 		gauge(jobsByState, float64(n), state.StateName(s))
-	}
-	for device, n := range wanted {
-		gauge(workersWanted, float64(n), device)
 	}
 }
 

@@ -29,10 +29,12 @@ func TestMetrics(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		check(leader, "workers_wanted", `# HELP ringleader_workers_wanted Workers that the jobs could use now: the sum of how.workers.max of all jobs that wait or run.
+		wanted := `# HELP ringleader_workers_wanted Workers that the jobs could use within the limits of their queues, including busy ones.
 # TYPE ringleader_workers_wanted gauge
 ringleader_workers_wanted{device="cpu"} 3
-`)
+ringleader_workers_wanted{device="cuda"} 0
+`
+		check(leader, "workers_wanted", wanted)
 		step := `# HELP ringleader_job_step Completed steps of a job.
 # TYPE ringleader_job_step gauge
 ringleader_job_step{job_id="` + j.Id + `",name="test"} 0
@@ -41,6 +43,7 @@ ringleader_job_step{job_id="` + j.Id + `",name="test"} 0
 		for _, n := range c.nodes {
 			if n != leader {
 				check(n, "job_step", "")
+				check(n, "workers_wanted", "")
 				check(n, "raft_leader", "# HELP ringleader_raft_leader 1 if this coordinator leads, else 0.\n# TYPE ringleader_raft_leader gauge\nringleader_raft_leader 0\n")
 			}
 		}
@@ -48,6 +51,6 @@ ringleader_job_step{job_id="` + j.Id + `",name="test"} 0
 			t.Fatal(err)
 		}
 		check(leader, "job_step", "")
-		check(leader, "workers_wanted", "")
+		check(leader, "workers_wanted", strings.Replace(wanted, "} 3", "} 0", 1))
 	})
 }

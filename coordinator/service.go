@@ -229,17 +229,17 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 	slices.SortFunc(out.Coordinators, func(a, b *rpcpb.CoordinatorInfo) int {
 		return strings.Compare(a.Address, b.Address)
 	})
-	var attached map[string]attachedWorker
+	public := &knowledge{}
 	if l := s.c.leading.Load(); l != nil {
-		attached, out.DrainedWorkers = l.public.Load().attached, l.drained.listWorkers(s.c.cfg.Now())
+		public, out.DrainedWorkers = l.public.Load(), l.drained.listWorkers(s.c.cfg.Now())
 	}
 	v := s.c.fsm.View()
 	for w := range v.Workers() {
-		known, here := attached[w.Id]
+		known, here := public.attached[w.Id]
 		info := &rpcpb.WorkerInfo{
 			Id: w.Id, Address: w.Address, Host: w.Host, Device: w.Device, NumericsClass: w.NumericsClass,
 			Attached: here, Draining: known.draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
-			Version: known.version, Programs: known.programs,
+			Version: known.version, Programs: known.programs, Loading: public.loading[w.Id],
 		}
 		if here {
 			info.Load = known.load.Load()

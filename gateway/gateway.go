@@ -132,6 +132,7 @@ func (g *Gateway) newRoutes() http.Handler {
 		"PUT /v1/secrets/{name}":        inJSON(putSecret),
 		"DELETE /v1/secrets/{name}":     inJSON(deleteSecret),
 		"GET /v1/usage":                 inJSON(getUsage),
+		"GET /v1/demand":                inJSON(getDemand),
 		"GET /v1/coordinators":          inJSON(listCoordinators),
 		"GET /v1/openapi.json":          getSpecification,
 		"GET /metrics":                  g.getMetrics,

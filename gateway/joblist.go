@@ -204,7 +204,7 @@ func newJobRow(j *rpcpb.JobInfo) jobRow {
 	}
 	switch row.State {
 	case "running", "finishing":
-		row.Workers = len(lastOf(row.Generations)[0].Members)
+		row.Workers, row.Notable = len(lastOf(row.Generations)[0].Members), isWaiting(j)
 	case "queued", "paused", "failed":
 		row.Notable = true
 	}

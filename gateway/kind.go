@@ -119,7 +119,7 @@ func (k jobKind) orderPlots(plots []plot) {
 func (k jobKind) titlePlots(plots []plot) {
 	for i := range plots {
 		if plots[i].Name == "users_per_s" {
-			plots[i].Title = k.Examples + " a second"
+			plots[i].Title = k.Examples + " per second"
 		}
 	}
 }

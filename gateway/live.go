@@ -112,7 +112,7 @@ func (g *Gateway) followCluster(w http.ResponseWriter, r *http.Request, s *sessi
 		if err != nil {
 			return nil, err
 		}
-		return drawParts(v, "counts", "queues", "workers", "coordinators")
+		return drawParts(v, "counts", "demand", "queues", "workers", "coordinators")
 	})
 }
 

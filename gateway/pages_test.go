@@ -114,7 +114,7 @@ func largeJob(now time.Time) (api.Job, []api.Curve) {
 // TestWordsOfAProgram: a program has examples and a score, where other jobs have users and recall.
 func TestWordsOfAProgram(t *testing.T) {
 	speed := []api.Curve{{Name: "users_per_s", Steps: []int64{1}, Values: []float64{5}}}
-	for spec, want := range map[string][2]string{`{"what":{"program":{"file":"a.py"}}}`: {"Examples a second", "score"}, `{"what":{}}`: {"Users a second", "Recall@10"}} {
+	for spec, want := range map[string][2]string{`{"what":{"program":{"file":"a.py"}}}`: {"Examples per second", "score"}, `{"what":{}}`: {"Users per second", "Recall@10"}} {
 		v := newJobView(api.Job{Spec: []byte(spec)}, speed, time.Now())
 		if got := [2]string{v.Plots[0].Title, v.Score}; got != want {
 			t.Errorf("%s: %q, want %q", spec, got, want)

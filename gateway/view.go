@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -36,6 +37,7 @@ type jobView struct {
 	Files     filesView
 	Left      string // time until the end, or the time that the job took
 	Speed     float64
+	Computing float64 // share of a step; 0: unknown
 	jobKind
 	Workers     int
 	Generation  uint64
@@ -76,7 +78,7 @@ const shownEvents = 100
 
 // titles are the curves of a job's page, in order. Others follow under their own names.
 var titles = []struct{ name, title string }{
-	{"loss", "Loss"}, {"users_per_s", "Users a second"}, {"recall@10", "Recall@10"},
+	{"loss", "Loss"}, {"users_per_s", "Users per second"}, {"recall@10", "Recall@10"},
 	{"learning_rate", "Learning rate"}, {"gradient_norm", "Norm of the gradient"},
 	{"worker_seconds", "Worker seconds of a step"}, {"recall@10_new_only", "Recall@10, new items only"},
 }
@@ -91,7 +93,9 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 		}
 	}
 	if p := j.Progress; p != nil && !v.Ended {
-		v.Speed = p.UsersPerS
+		if v.Speed = p.UsersPerS; v.Workers > 0 && p.Generation == v.Generation && j.ReasonDetail.Kind != history.KindWaiting {
+			v.Computing = p.ComputeShare
+		}
 	}
 	v.Left = timeLeft(&j)
 	if v.Ended {

@@ -95,8 +95,15 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 	// of a draining worker, for the generation "last" or the time after it
 	var deadline <-chan time.Time
 	var last *generation
+	leaderless := leaderlessClock{cfg: &a.cfg}
+	leaderless.start()
 	for {
 		select {
+		case <-leaderless.expired:
+			if leaderless.start(); a.isIdle() {
+				a.cfg.Log.Warn("exiting: this worker is idle and finds no leader")
+				return nil
+			}
 		case <-stopped:
 			a.mustDrain, stopped = true, nil
 		case <-deadline:
@@ -122,6 +129,7 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 			if !ok {
 				return fmt.Errorf("attach to %v: %w", a.cfg.Coordinators, a.attachment.Err())
 			}
+			leaderless.follow(e)
 			a.handleEvent(live, e)
 		}
 		if a.deviceErr != nil {
@@ -190,6 +198,12 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 		a.cfg.Log.Info("a coordinator tells this worker to leave")
 		if a.cfg.Drained != nil {
 			a.cfg.Drained()
+		}
+		a.mustDrain = true
+	case *rpcpb.AttachResponse_Dismiss:
+		a.cfg.Log.Info("exiting: the leader has dismissed this idle worker")
+		if h := a.currentHolding(); h != nil {
+			a.releaseJob(h.JobId)
 		}
 		a.mustDrain = true
 	case *rpcpb.AttachResponse_Change:
@@ -334,6 +348,7 @@ func (a *agent) registration() *rpcpb.Register {
 		Forks:          true,
 		Exact24:        true,
 		ChoosesStart:   a.cfg.ChooseStart != nil,
+		ExitWhenIdleMs: (a.cfg.ExitWhenIdle + time.Millisecond - 1).Milliseconds(),
 		Version:        a.cfg.Program,
 		NoPrograms:     a.cfg.NoPrograms,
 		Programs:       !a.cfg.NoPrograms,

@@ -20,6 +20,7 @@ func (g *generation) reportProgress(s StepReport) {
 	if g.rank != 0 {
 		return
 	}
+	g.speed.computing = average(g.speed.computing, g.measureComputing())
 	total := g.replica.Scalars()
 	users, tokens := g.speed.perSecond()
 	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: &rpcpb.Progress{
@@ -35,8 +36,17 @@ func (g *generation) reportProgress(s StepReport) {
 		UsersPerS:    users,
 		TokensPerS:   tokens,
 		ShardSeconds: slices.Clone(g.speed.shardSeconds),
+		ComputeShare: g.speed.computeShare(),
 		Evaluates:    s.Step >= g.lastStep() && g.storesBeforeEvaluating(),
 	}}})
+}
+
+// measureComputing returns the seconds for which the average member has computed in the last step.
+func (g *generation) measureComputing() (seconds float64) {
+	for rank, m := range g.assign.Members {
+		seconds += g.trailer.Pace(ringleader.Rank(rank)).Seconds() * float64(len(m.Shards))
+	}
+	return seconds / float64(g.size)
 }
 
 // countSteps returns the steps of the whole job, or 0 while they are not known.
@@ -61,6 +71,7 @@ func (g *generation) notePasses() {
 type speed struct {
 	users, tokens, seconds float64
 	shardSeconds           []float64 // for one shard, by rank
+	computing              float64   // of seconds; only on rank 0
 }
 
 func (s *speed) addStep(r StepReport, tr *exact.Trailer) {
@@ -76,6 +87,13 @@ func (s *speed) addStep(r StepReport, tr *exact.Trailer) {
 	for rank, old := range s.shardSeconds {
 		s.shardSeconds[rank] = average(old, tr.Pace(ringleader.Rank(rank)).Seconds())
 	}
+}
+
+func (s *speed) computeShare() float64 {
+	if s.seconds == 0 {
+		return 0
+	}
+	return min(1, s.computing/s.seconds) // members begin a step at slightly different times
 }
 
 func average(old, x float64) float64 {

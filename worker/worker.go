@@ -49,6 +49,8 @@ type Config struct {
 	// its state is stored; 0: 30 s. A large state adds the time that a slow store needs for it,
 	// and an upload that advances goes on.
 	DrainLimit time.Duration
+	// ExitWhenIdle makes Run return nil once the leader has had no work for this long; 0: never.
+	ExitWhenIdle time.Duration
 	// Storing is called every second while a worker stays longer for an upload; optional.
 	Storing func()
 	Device  device.Device

@@ -44,6 +44,7 @@ type workerFlags struct {
 	cache      string
 	cacheGiB   int64
 	cacheAge   time.Duration
+	idleLimit  time.Duration
 	id         string
 	bind       string
 	advertise  string
@@ -105,7 +106,7 @@ After "ringleader worker drain", a worker that is started again with the same
 			return w.runWorker(ctx, cfg)
 		},
 	}
-	cmd.AddCommand(workerList(), workerDrain(), workerUndrain())
+	cmd.AddCommand(workerList(), workerDrain(), workerUndrain(), workerWanted())
 	w.registerFlags(cmd)
 	return cmd
 }
@@ -117,6 +118,7 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f.Int64Var(&w.cacheGiB, "cache-size", 0, "GIB: remove unused data sets above this size, and environments likewise (default: half and a quarter of the disk)")
 	f.DurationVar(&w.cacheAge, "cache-age", 7*24*time.Hour, "DURATION: remove data sets from the cache that were not used for this long")
 	f.StringVar(&w.id, "id", "", "NAME: name of the worker (default: random, stored in --dir)")
+	f.DurationVar(&w.idleLimit, "exit-when-idle", 0, "DURATION: exit with code 0 after this long without work, or four times as long while a job waits for more workers (default: never)")
 	addDeviceFlags(cmd, &w.device)
 	f.IntVar(&w.device.Lanes, "lanes", 0,
 		"N: shards to compute at the same time (default: one for each CPU; on a GPU 1, or 4 for programs)")
@@ -166,6 +168,9 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 	}
 	if w.cacheGiB < 0 || w.cacheGiB > maxCacheGiB || w.cacheAge < 0 {
 		return cfg, exitcode.With(exitcode.Usage, fmt.Errorf("--cache-size %d, --cache-age %v: want 0 to %d, and no negative time", w.cacheGiB, w.cacheAge, maxCacheGiB))
+	}
+	if cfg.ExitWhenIdle = w.idleLimit; w.idleLimit < 0 {
+		return cfg, exitcode.With(exitcode.Usage, fmt.Errorf("--exit-when-idle %v: want a positive duration such as 5m, or 0 for never", w.idleLimit))
 	}
 	if cfg.Labels, err = job.ParseLabels(w.labels); err != nil {
 		return cfg, exitcode.With(exitcode.Usage, fmt.Errorf("--label %w", err))

@@ -2,8 +2,11 @@ package client
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -61,9 +64,82 @@ func (a *Attachment) attachByRelay(ctx context.Context) {
 		return // the ring reports an address that is wrong
 	}
 	defer conn.Close()
+	// The leader may have come back only since this worker's last attempt.
+	if a.c.pingLeader(relayed, conn) != nil || a.c.reachesLeader(relayed) {
+		return
+	}
+	var watcher sync.WaitGroup
+	defer func() { cancel(); watcher.Wait() }()
+	watcher.Go(func() {
+		a.c.awaitDirectPath(relayed)
+		cancel()
+	})
 	if connected, err := a.runSession(relayed, conn, addr, func() {}); connected {
 		a.emitEvent(ctx, Event{Lost: err})
 	}
+}
+
+// returnPause is the time between a relayed worker's attempts to reach the leader itself.
+const returnPause = 5 * time.Second
+
+func (c *Client) awaitDirectPath(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(returnPause):
+		}
+		if c.reachesLeader(ctx) {
+			return
+		}
+	}
+}
+
+// reachesLeader reports whether the leader answers this client. It uses new connections, since the
+// known ones may still be backing off from an earlier failure.
+func (c *Client) reachesLeader(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt/2)
+	defer cancel()
+	ping := func(addr string) error {
+		conn, err := c.newConnection(addr, identity.Coordinator)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		return c.pingLeader(ctx, conn)
+	}
+	var found atomic.Bool
+	var pings sync.WaitGroup
+	for _, addr := range c.addrs {
+		pings.Go(func() {
+			err := ping(addr)
+			if r, ok := errors.AsType[*redirect](err); ok && checkAddress(r.to) == nil {
+				err = ping(r.to)
+			}
+			if err == nil {
+				found.Store(true)
+				cancel()
+			}
+		})
+	}
+	pings.Wait()
+	return found.Load()
+}
+
+// pingLeader returns nil if a connection leads to the leader. It attaches without a registration,
+// which replaces no stream, and which in all versions only a leader reads and refuses as invalid.
+func (c *Client) pingLeader(ctx context.Context, conn *grpc.ClientConn) error {
+	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
+	defer cancel()
+	stream, err := rpcpb.NewCoordinatorServiceClient(conn).Attach(ctx)
+	if err != nil {
+		return err
+	}
+	_ = stream.Send(&rpcpb.AttachRequest{}) // Recv returns the reason
+	if _, err = stream.Recv(); err == nil || status.Code(err) == codes.InvalidArgument {
+		return nil
+	}
+	return readAnswer(err, stream.Trailer())
 }
 
 // RegisterRelay lets other workers attach through a worker's server, while this client is attached

@@ -162,6 +162,8 @@ func (k *cluster) wantsWorkers(c *claim) bool {
 		return false
 	case c.isQueued() || c.hasEnded():
 		return true
+	case k.supply != nil: // also while its members load, or store their state to leave
+		return c.State == logpb.JobState_JOB_STATE_RUNNING && !c.hasWish()
 	}
 	return c.isTraining() && !k.now.Before(k.restsUntil(c))
 }
@@ -285,7 +287,7 @@ func (a *allocator) takeFree(c *claim, n int) {
 // those that it may have killed, and those that have refused it. A gang that can go on, and is
 // about to, gets only workers that are ready.
 func (a *allocator) listOffers(c *claim) []offer {
-	onlyReady := c.gang != nil && c.countMembers() >= c.minSize()
+	onlyReady := c.gang != nil && c.countMembers() >= c.minSize() && a.supply == nil
 	type ranked struct {
 		offer
 		step       int64

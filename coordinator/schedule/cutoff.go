@@ -41,7 +41,11 @@ func (k *cluster) findCutOff(c *claim) {
 		a, b := ends[path[0]], ends[path[1]]
 		a.apart, b.apart = append(a.apart, b), append(b.apart, a)
 	}
-	for e := range k.chooseSide(c, ends) {
+	out := k.chooseSide(c, ends)
+	if len(out) > 0 && k.settleForRing(c, ends, out) {
+		return
+	}
+	for e := range out {
 		c.cutOff[e.id] = true
 	}
 }

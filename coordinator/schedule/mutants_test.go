@@ -49,6 +49,21 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"a failed join returns to the last gang", joinsAreCheap, "gang.go", "k.rejectNewcomers(c, g)", "", 7},
 		{"a failed join counts against the machine", joinsAreCheap, "cutoff.go", "k.shunMachines(c)", "", 7},
 		{"jobs are packed", gangsArePacked, "allocate.go", "a.packJobs()", "", 15},
+		{"demand: labels must match", noneStaysIdle, "demand.go", "kind.AnyLabels ||", "true ||", 0},
+		{"demand: the device must match", noneStaysIdle, "demand.go", "c.Demand.Device == kind.Device &&", "", 0},
+		{"demand: the class must match", noneStaysIdle, "demand.go", "c.kind != own &&", "false &&", 0},
+		{"demand: programs need workers that run them", noneStaysIdle, "demand.go", "noPrograms: of.NoPrograms", "", 0},
+		{"demand: other kinds of workers are subtracted", noneStaysIdle, "demand.go", "kind.includes(v.State.Worker(id))", "true", 0},
+		{"demand: busy workers count", oneMoreIsIdle, "demand.go", "kind.includes(v.State.Worker(id))", "false", 0},
+		{"demand: limits hold", noneStaysIdle, "demand.go", "k.settling = false", "for _, x := range k.shares { x.limit = state.MaxWorkers }", 0},
+		{"demand: a loading gang will grow", oneMoreIsIdle, "allocate.go", "case k.supply != nil:", "case false:", 0},
+		{"demand: a refused job counts its minimum", refusedAskLess, "demand.go", "; all {", "; all && false {", 0},
+		{"idle: workers are dismissed", idleLeave, "reconcile.go", "r.dismissIdle()", "", 0},
+		{"idle: not before the limit", onlyIdleLeave, "idle.go", "r.now.Sub(since) < w.IdleLimit ||", "", 0},
+		{"idle: not while preparing", onlyIdleLeave, "idle.go", "|| isBusy ||", "|| isBusy && false ||", 0},
+		{"idle: not with unstored steps", onlyIdleLeave, "idle.go", " || r.holdsUnstored(w.Holding)", "", 0},
+		{"idle: an awaited worker stays longer", slowWorkersMeet, "idle.go", "if !awaited[o.pool] ||", "if true ||", 0},
+		{"idle: but not for ever", idleLeave, "idle.go", " || r.now.Sub(since)/Patience >= w.IdleLimit", "", 0},
 	} {
 		t.Run(m.rule, func(t *testing.T) {
 			source, err := os.ReadFile(m.file)
@@ -59,8 +74,12 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 				return
 			}
 			overlay := writeOverlay(t, m.file, strings.Replace(string(source), m.with, m.without, 1))
+			test := "^TestProperties$"
+			if strings.HasPrefix(m.property, "pool: ") {
+				test = "^TestPropertiesOfPools$"
+			}
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-gcflags=-N -l", "-ldflags=-s -w", "-overlay", overlay,
-				"-run", "^TestProperties$", ".", "-first-seed", strconv.Itoa(m.seed), "-clusters", "2000", "-property", m.property).CombinedOutput()
+				"-run", test, ".", "-first-seed", strconv.Itoa(m.seed), "-clusters", "2000", "-property", m.property).CombinedOutput()
 			if found := regexp.MustCompile(`seed \d+ violates: .*`).Find(out); found != nil {
 				t.Logf("%.200s", found)
 			} else {

@@ -50,15 +50,25 @@ func (m *simulation) areApart(a, b *simWorker, inGang bool) bool {
 }
 
 // findUnreached returns one end of a broken path between members, or an empty text.
-func (m *simulation) findUnreached(members []*simWorker) string {
+func (m *simulation) findUnreached(members []*simWorker, isRing bool) string {
 	for i := 0; i < len(members) && len(m.faults) > 0; i++ {
 		for _, other := range members[:i] {
-			if m.areApart(members[i], other, true) {
+			if m.areApart(members[i], other, true) && (!isRing || areNeighbours(members, members[i], other)) {
 				return []string{members[i].Id, other.Id}[m.IntN(2)]
 			}
 		}
 	}
 	return ""
+}
+
+// areNeighbours reports whether a link of a ring joins the machines of two workers.
+func areNeighbours(ring []*simWorker, a, b *simWorker) bool {
+	for i, w := range ring {
+		if pathOf(w.machine, ring[(i+1)%len(ring)].machine) == pathOf(a.machine, b.machine) {
+			return true
+		}
+	}
+	return false
 }
 
 // changePaths breaks a path, or mends the oldest fault.

@@ -36,6 +36,9 @@ func (k *cluster) listVacancies() map[machine]*vacancy {
 
 // markIfLoose marks a free worker that a job gets, unless it has done something for the job.
 func (a *allocator) markIfLoose(c *claim, o offer) {
+	if a.supply != nil {
+		return // imaginary workers have no machines
+	}
 	if w := a.v.Workers[o.id]; slices.Contains([]string{w.Asked, w.Prepared, w.Holding.Job}, c.Id) || a.accessOf(c, o.pool) != usable {
 		return
 	}

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -45,7 +46,7 @@ func (r *reconciler) createGeneration(c *claim, g *logpb.Generation, causes ...h
 	if before := state.Current(c.Job); c.Demand.Mixed && (g.NumericsClass == "" || before != nil && r.v.State.ClassFor(c.Job, before.NumericsClass) != g.NumericsClass) {
 		g.Reason += history.MixedClasses
 	}
-	if warning := loopbackWarning(g); warning != "" {
+	if warning := cmp.Or(r.ringWarning(c, g), loopbackWarning(g)); warning != "" {
 		g.Reason, r.out.Warnings = g.Reason+"; "+warning, append(r.out.Warnings, warning)
 	}
 	// A worker that is too old to split segments always encrypts. Its neighbours must, too.

@@ -152,6 +152,9 @@ func (k *cluster) poolOf(w *logpb.Worker, able ability) *pool {
 }
 
 func (k *cluster) offerOf(id string) offer {
+	if k.isImaginary(id) {
+		return offer{id, k.supply}
+	}
 	k.looks++
 	known := k.v.Workers[id]
 	return offer{id, k.poolOf(k.v.State.Worker(id), known.ability())}
@@ -190,7 +193,12 @@ func (z *zone) addGroups(ofProgram bool) {
 
 // listGroups returns the lists of pools from which a gang of the job may have its members. The
 // first step fixes the numerics class, unless the job allows several.
-func (c *claim) listGroups() [][]*pool { return c.zone.groups[c.kind] }
+func (c *claim) listGroups() [][]*pool {
+	if c.groups != nil {
+		return c.groups
+	}
+	return c.zone.groups[c.kind]
+}
 
 // findGroup returns the job's group that has a pool, or nil.
 func (c *claim) findGroup(p *pool) []*pool {

@@ -27,6 +27,8 @@ func (r *reconciler) provePaths(c *claim, ids []string) bool {
 		}
 		_, broken := c.paths.broken[path]
 		switch x := c.paths.probes[path]; {
+		case broken && c.isRing && !c.cutOff[a.Id] && !c.cutOff[b.Id]: // no link uses it
+			return
 		case broken: // see probeBroken
 		case !r.isCurrent(x, path) || x.began.Before(since):
 			r.out.Probes[c.Id], asked[path] = append(r.out.Probes[c.Id], path), true

@@ -52,6 +52,7 @@ func reconcile(k *cluster, to allocation) Decision {
 			r.out.Plans[c.Id] = c.plan
 		}
 	}
+	r.dismissIdle()
 	for _, id := range k.lost {
 		r.addCommand(&logpb.Command{Command: &logpb.Command_WorkerGone{WorkerGone: &logpb.WorkerGone{WorkerId: id}}})
 	}

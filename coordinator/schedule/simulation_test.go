@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
@@ -27,13 +28,15 @@ type simulation struct {
 	watch           // see properties_test.go
 	network         // see network_test.go
 	trace      []string
-	people     []string // submit the jobs in turn
+	people     []string             // submit the jobs in turn
+	busyAt     map[string]time.Time // see sawDismissals
 }
 
 type simWorker struct {
 	*logpb.Worker
 	noPrograms bool
 	machine    string
+	idleLimit  time.Duration
 	backAt     time.Time // when a dead worker starts again; zero: it lives
 	readyAt    time.Time // when its preparation ends
 }
@@ -122,7 +125,7 @@ func (m *simulation) startWorker(w *simWorker) {
 	m.note("worker %v, no programs: %t", w.Worker, w.noPrograms)
 	m.apply(&logpb.Command{Command: &logpb.Command_WorkerRegistered{WorkerRegistered: &logpb.WorkerRegistered{Worker: w.Worker}}})
 	m.exclusions.RecordRestart(m.now, w.Id)
-	m.v.Workers[w.Id] = Worker{Incarnation: w.Incarnation, Attached: true, AttachedAt: m.now, Heard: m.now, NoPrograms: w.noPrograms, Probes: true}
+	m.v.Workers[w.Id] = Worker{Incarnation: w.Incarnation, Attached: true, AttachedAt: m.now, Heard: m.now, NoPrograms: w.noPrograms, Probes: true, IdleLimit: w.idleLimit}
 	m.sawRestart(w.Id)
 }
 
@@ -145,7 +148,7 @@ func (m *simulation) submit(d *logpb.Demand, truth *simJob) string {
 	return id
 }
 
-func (m *simulation) submitRandomJob() {
+func (m *simulation) drawDemand() *logpb.Demand {
 	d := &logpb.Demand{
 		MinWorkers: int32(1 + m.IntN(2)*m.IntN(4)), Priority: int32(m.IntN(3)), Queue: m.queues[m.IntN(len(m.queues))],
 		Pausable: m.oneIn(3), Program: m.oneIn(4), Mixed: m.oneIn(12),
@@ -158,6 +161,11 @@ func (m *simulation) submitRandomJob() {
 	if m.oneIn(5) {
 		d.TimeLimitMs = int64(20+m.IntN(200)) * 1000
 	}
+	return d
+}
+
+func (m *simulation) submitRandomJob() {
+	d := m.drawDemand()
 	truth := &simJob{steps: int64(m.IntN(3) * m.IntN(2) * (5 + m.IntN(60))), refusers: map[string]bool{}, kills: m.oneIn(40)}
 	share := []int{0, 0, 0, 0, 0, 0, 1, 3}[m.IntN(8)] // of 3 workers
 	for i := range 32 {
@@ -277,7 +285,7 @@ func (m *simulation) advanceGang(j *logpb.Job) {
 		held = step.Step
 	}
 	refuser := slices.IndexFunc(here, func(w *simWorker) bool { return m.refuses(w, j) })
-	switch unreached := m.findUnreached(here); {
+	switch unreached := m.findUnreached(here, strings.Contains(g.Reason, "avoids the broken path")); {
 	case refuser >= 0:
 		truth.hurt = true
 		m.leave(j, here, held, false, here[refuser].Id)
@@ -360,6 +368,7 @@ func (m *simulation) schedule() {
 				m.v.Workers[w.Id] = k
 			}
 		}
+		m.sawDismissals(d)
 		for _, c := range d.Commands {
 			m.deliverCommand(c)
 		}

@@ -26,6 +26,8 @@ type cluster struct {
 	settling  bool                 // workers of the previous leader may still attach to this leader
 	vacancies map[machine]*vacancy // see listVacancies
 	looks     int                  // how often the decision looked at a worker, which tests bound
+	borrowed  []offer              // free workers with an idle limit
+	supply    *pool                // imaginary workers; nil except in CountWanted
 }
 
 // claim is a job that has workers or wants some.
@@ -43,6 +45,11 @@ type claim struct {
 	gang      *gang           // nil if the job is queued, or all members are steady
 	members   []offer         // see listMembers
 	grant
+
+	isRing bool // see findRing
+	// CountWanted may set these to override listGroups and maxSize.
+	groups  [][]*pool
+	ceiling int
 }
 
 // share is what a queue has of one kind of device, and what it may have. The default queue has no
@@ -153,6 +160,9 @@ func (k *cluster) addFree(p *pool, id string, known *Worker) {
 	}
 	p.free, p.left = append(p.free, id), p.left+1
 	p.allFree = p.free
+	if known.IdleLimit > 0 {
+		k.borrowed = append(k.borrowed, offer{id, p})
+	}
 	prepares := cmp.Or(known.Asked, known.Prepared)
 	if prepares != "" {
 		k.knowing[prepares] = append(k.knowing[prepares], offer{id, p})
@@ -186,7 +196,9 @@ func isSteady(c *claim, w *logpb.Worker, known *Worker, seat *state.Seat) bool {
 
 func (c *claim) minSize() int { return int(c.Demand.MinWorkers) }
 
-func (c *claim) maxSize() int { return int(min(c.Demand.MaxWorkers, c.Demand.Shards)) }
+func (c *claim) maxSize() int {
+	return cmp.Or(c.ceiling, int(min(c.Demand.MaxWorkers, c.Demand.Shards)))
+}
 
 func (c *claim) isQueued() bool { return c.State == logpb.JobState_JOB_STATE_QUEUED }
 

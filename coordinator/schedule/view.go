@@ -81,9 +81,10 @@ type View struct {
 	// by job that has nothing left to compute: since when its state cannot be stored
 	Unstored map[string]time.Time
 	// by job (or AllJobs), then worker (Exclusions.Excluded)
-	Excluded map[string]map[string]Exclusion
-	Plans    map[string]Plan // of the decision before this one
-	Paths    *Paths          // may be nil
+	Excluded  map[string]map[string]Exclusion
+	Plans     map[string]Plan      // of the decision before this one
+	IdleSince map[string]time.Time // of the decision before this one
+	Paths     *Paths               // may be nil
 }
 
 // Worker is the leader's knowledge of a worker, besides the registration.
@@ -108,6 +109,8 @@ type Worker struct {
 	ChoosesStart bool   // it can look for an earlier attempt in a job's store
 	Exact24      bool   // it knows this reduction
 	Accepted     string // the last job for which the worker has prepared without an error
+
+	IdleLimit time.Duration // it wants to be dismissed after this long without work; 0: never
 }
 
 // Holding describes the gang of a worker and the state that the worker holds, as the worker
@@ -163,6 +166,9 @@ type Decision struct {
 	FailedJoins map[string]FailedJoin
 	// Draining workers whose state is stored, or held by others. They may end.
 	Dismissed map[string]bool
+	// Workers that have reached their idle limit. They exit once Commands has removed them.
+	Idle      []string
+	IdleSince map[string]time.Time // by free worker with an idle limit; for the next View
 }
 
 // Wait has the fields of a note. docs/guides/trainer/jobs.md lists the causes.

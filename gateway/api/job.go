@@ -78,6 +78,8 @@ type Progress struct {
 	TokensPerS   float64   `json:"tokens_per_s,omitempty"`
 	StepSeconds  float64   `json:"step_s,omitempty"`
 	ShardSeconds []float64 `json:"shard_s,omitempty"` // by rank
+	// The share of a step, up to 1, in which the average member computes gradients.
+	ComputeShare float64 `json:"compute_share,omitempty"`
 }
 
 // Generation is one membership of a job's gang.
@@ -159,6 +161,9 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 			Generation: p.Generation, Loss: p.Loss, Users: p.Users, Tokens: p.Tokens, UsersPerS: p.UsersPerS,
 			TokensPerS:  p.TokensPerS,
 			StepSeconds: p.StepSeconds, ShardSeconds: p.ShardSeconds,
+		}
+		if p.ComputeShare > 0 { // JSON has no NaN
+			o.Progress.ComputeShare = min(p.ComputeShare, 1)
 		}
 	}
 	for _, g := range j.Generations {

@@ -30,6 +30,8 @@ type Worker struct {
 	Drained bool `json:"drained"`
 	// Load is missing if the worker is away or does not say.
 	Load *Load `json:"load,omitempty"`
+	// Loading is the id of the job whose environment, data or state the worker is loading.
+	Loading string `json:"loading,omitempty"`
 }
 
 // Load is what a worker and its programs have used in the last seconds.
@@ -78,7 +80,7 @@ func DescribeWorkers(workers []*rpcpb.WorkerInfo) []Worker {
 		}
 		list = append(list, Worker{
 			w.Id, workerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
-			w.Version, describePrograms(w), w.Drained, describeLoad(w.Load),
+			w.Version, describePrograms(w), w.Drained, describeLoad(w.Load), w.Loading,
 		})
 	}
 	return list

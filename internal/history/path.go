@@ -46,6 +46,11 @@ func PathBroken(b BrokenPath) Line {
 	return Line{Detail{Kind: KindPathBroken, Worker: b.To}, b.describe()}
 }
 
+// AvoidsPath warns that a gang begins although two of its machines cannot reach each other.
+func AvoidsPath(b BrokenPath) string {
+	return fmt.Sprintf("warning: the gang avoids the broken path between %s and %s, and may have to wait if it loses a machine", b.Machines[0], b.Machines[1])
+}
+
 // PathMended says that two machines can share a gang again.
 func PathMended(machines [2]string) Line {
 	return Line{Detail{Kind: KindPathMended}, fmt.Sprintf("the path between %s and %s works again", machines[0], machines[1])}

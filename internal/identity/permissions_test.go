@@ -17,12 +17,12 @@ import (
 var allowed = map[Role][]string{
 	Coordinator: {"Cluster", "AddCoordinator"},
 	Worker:      {"Attach", "Ring", "FetchState", "Ping", "ReportDrained"},
-	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage", "FindStore", "ListFiles", "ReadFile"},
+	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage", "GetDemand", "FindStore", "ListFiles", "ReadFile"},
 	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage",
+		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage", "GetDemand",
 		"SetSecret", "ListSecrets", "DeleteSecret"},
 	Admin: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "ChangeQueue", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage",
+		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage", "GetDemand",
 		"DrainWorker", "UndrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken",
 		"SetSecret", "ListSecrets", "DeleteSecret"},
 	"": nil, // a caller that has proved nothing

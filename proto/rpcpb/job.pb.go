@@ -2411,6 +2411,7 @@ type Progress struct {
 	ShardSeconds  []float64              `protobuf:"fixed64,11,rep,packed,name=shard_seconds,json=shardSeconds,proto3" json:"shard_seconds,omitempty"` // time to compute one shard, by rank: moving averages
 	Steps         int64                  `protobuf:"varint,12,opt,name=steps,proto3" json:"steps,omitempty"`                                           // of the whole job; only workers know it if the job counts epochs
 	Evaluates     bool                   `protobuf:"varint,13,opt,name=evaluates,proto3" json:"evaluates,omitempty"`                                   // this is the last step, and its evaluation follows, which a stop may abandon
+	ComputeShare  float64                `protobuf:"fixed64,100,opt,name=compute_share,json=computeShare,proto3" json:"compute_share,omitempty"`       // of a step, in which the average member computes gradients; 0: unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2534,6 +2535,13 @@ func (x *Progress) GetEvaluates() bool {
 		return x.Evaluates
 	}
 	return false
+}
+
+func (x *Progress) GetComputeShare() float64 {
+	if x != nil {
+		return x.ComputeShare
+	}
+	return 0
 }
 
 var File_rpcpb_job_proto protoreflect.FileDescriptor
@@ -2724,7 +2732,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x0fRetryJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"@\n" +
 	"\x10RetryJobResponse\x12,\n" +
-	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\"\xee\x02\n" +
+	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\"\x93\x03\n" +
 	"\bProgress\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -2742,7 +2750,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"tokensPerS\x12#\n" +
 	"\rshard_seconds\x18\v \x03(\x01R\fshardSeconds\x12\x14\n" +
 	"\x05steps\x18\f \x01(\x03R\x05steps\x12\x1c\n" +
-	"\tevaluates\x18\r \x01(\bR\tevaluates*\xc9\x01\n" +
+	"\tevaluates\x18\r \x01(\bR\tevaluates\x12#\n" +
+	"\rcompute_share\x18d \x01(\x01R\fcomputeShare*\xc9\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +

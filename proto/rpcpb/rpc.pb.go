@@ -387,6 +387,7 @@ type WorkerInfo struct {
 	Programs      *bool  `protobuf:"varint,12,opt,name=programs,proto3,oneof" json:"programs,omitempty"` // the worker runs programs; absent if it is away or does not say
 	Drained       bool   `protobuf:"varint,13,opt,name=drained,proto3" json:"drained,omitempty"`         // the worker waits for UndrainWorker
 	Load          *Load  `protobuf:"bytes,14,opt,name=load,proto3" json:"load,omitempty"`                // absent if the worker is away or does not say
+	Loading       string `protobuf:"bytes,100,opt,name=loading,proto3" json:"loading,omitempty"`         // the job whose environment, data or state the worker is loading
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -517,6 +518,13 @@ func (x *WorkerInfo) GetLoad() *Load {
 		return x.Load
 	}
 	return nil
+}
+
+func (x *WorkerInfo) GetLoading() string {
+	if x != nil {
+		return x.Loading
+	}
+	return ""
 }
 
 type DrainWorkerRequest struct {
@@ -1461,6 +1469,7 @@ type Register struct {
 	Probes         bool                   `protobuf:"varint,81,opt,name=probes,proto3" json:"probes,omitempty"`                                                                        // the worker knows Probe, and serves PathService
 	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`                                        // the worker knows Prepare.start
 	Exact24        bool                   `protobuf:"varint,94,opt,name=exact24,proto3" json:"exact24,omitempty"`                                                                      // the worker knows this value of what.reduction
+	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"`                             // the worker wants a Dismiss after this long without work; 0: never
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1612,6 +1621,13 @@ func (x *Register) GetExact24() bool {
 		return x.Exact24
 	}
 	return false
+}
+
+func (x *Register) GetExitWhenIdleMs() int64 {
+	if x != nil {
+		return x.ExitWhenIdleMs
+	}
+	return 0
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -2213,6 +2229,7 @@ type AttachResponse struct {
 	//	*AttachResponse_Prepare
 	//	*AttachResponse_Drain
 	//	*AttachResponse_Probe
+	//	*AttachResponse_Dismiss
 	Message       isAttachResponse_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2354,6 +2371,15 @@ func (x *AttachResponse) GetProbe() *Probe {
 	return nil
 }
 
+func (x *AttachResponse) GetDismiss() *Dismiss {
+	if x != nil {
+		if x, ok := x.Message.(*AttachResponse_Dismiss); ok {
+			return x.Dismiss
+		}
+	}
+	return nil
+}
+
 type isAttachResponse_Message interface {
 	isAttachResponse_Message()
 }
@@ -2402,6 +2428,10 @@ type AttachResponse_Probe struct {
 	Probe *Probe `protobuf:"bytes,80,opt,name=probe,proto3,oneof"`
 }
 
+type AttachResponse_Dismiss struct {
+	Dismiss *Dismiss `protobuf:"bytes,100,opt,name=dismiss,proto3,oneof"`
+}
+
 func (*AttachResponse_Registered) isAttachResponse_Message() {}
 
 func (*AttachResponse_Assign) isAttachResponse_Message() {}
@@ -2423,6 +2453,8 @@ func (*AttachResponse_Prepare) isAttachResponse_Message() {}
 func (*AttachResponse_Drain) isAttachResponse_Message() {}
 
 func (*AttachResponse_Probe) isAttachResponse_Message() {}
+
+func (*AttachResponse_Dismiss) isAttachResponse_Message() {}
 
 // Drain tells a worker to leave after the present step and to end, as SIGTERM does.
 type Drain struct {
@@ -2590,6 +2622,7 @@ type Registered struct {
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	HeartbeatMs   int64                  `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"` // interval for the worker's heartbeats
 	Stores        string                 `protobuf:"bytes,3,opt,name=stores,proto3" json:"stores,omitempty"`                               // the leader's --stores, which the worker hides from programs; may be empty
+	Dismisses     bool                   `protobuf:"varint,100,opt,name=dismisses,proto3" json:"dismisses,omitempty"`                      // the leader knows Register.exit_when_idle_ms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2643,6 +2676,13 @@ func (x *Registered) GetStores() string {
 		return x.Stores
 	}
 	return ""
+}
+
+func (x *Registered) GetDismisses() bool {
+	if x != nil {
+		return x.Dismisses
+	}
+	return false
 }
 
 // Assign makes a worker a member of a generation. A worker refuses an assignment that is not newer,
@@ -3607,7 +3647,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
 	"\x0eClusterRequest\"\xb0\x04\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
@@ -3631,7 +3671,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0fCoordinatorInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05voter\x18\x03 \x01(\bR\x05voter\"\x80\x04\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"\x9a\x04\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3649,7 +3689,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\aversion\x18\v \x01(\tR\aversion\x12\x1f\n" +
 	"\bprograms\x18\f \x01(\bH\x00R\bprograms\x88\x01\x01\x12\x18\n" +
 	"\adrained\x18\r \x01(\bR\adrained\x12+\n" +
-	"\x04load\x18\x0e \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\x1a8\n" +
+	"\x04load\x18\x0e \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\x12\x18\n" +
+	"\aloading\x18d \x01(\tR\aloading\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3708,7 +3749,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaiting\x123\n" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
 	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoadB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xa8\x05\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xd3\x05\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3728,7 +3769,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x12\x16\n" +
 	"\x06probes\x18Q \x01(\bR\x06probes\x12#\n" +
 	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x12\x18\n" +
-	"\aexact24\x18^ \x01(\bR\aexact24\x1a8\n" +
+	"\aexact24\x18^ \x01(\bR\aexact24\x12)\n" +
+	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3797,7 +3839,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\town_fault\x18P \x01(\bR\bownFault\x12\x12\n" +
 	"\x04fork\x18( \x01(\bR\x04fork\x12\x1c\n" +
 	"\tcontinues\x18Z \x01(\bR\tcontinues\x124\n" +
-	"\x05start\x18[ \x01(\v2\x1e.ringleader.rpc.v1.StartChoiceR\x05start\"\xbe\x05\n" +
+	"\x05start\x18[ \x01(\v2\x1e.ringleader.rpc.v1.StartChoiceR\x05start\"\xf6\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -3812,7 +3854,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\aprepare\x18\n" +
 	" \x01(\v2\x1a.ringleader.rpc.v1.PrepareH\x00R\aprepare\x120\n" +
 	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drain\x120\n" +
-	"\x05probe\x18P \x01(\v2\x18.ringleader.rpc.v1.ProbeH\x00R\x05probeB\t\n" +
+	"\x05probe\x18P \x01(\v2\x18.ringleader.rpc.v1.ProbeH\x00R\x05probe\x126\n" +
+	"\adismiss\x18d \x01(\v2\x1a.ringleader.rpc.v1.DismissH\x00R\adismissB\t\n" +
 	"\amessage\"\a\n" +
 	"\x05Drain\"\xde\x02\n" +
 	"\aPrepare\x12\x15\n" +
@@ -3827,12 +3870,13 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\x125\n" +
 	"\x05start\x18Z \x01(\v2\x1f.ringleader.rpc.v1.StartRequestR\x05start\x12\x1f\n" +
 	"\vresume_step\x18[ \x01(\x03R\n" +
-	"resumeStep\"[\n" +
+	"resumeStep\"y\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xa2\x06\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
+	"\tdismisses\x18d \x01(\bR\tdismisses\"\xa2\x06\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -4042,30 +4086,31 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*WorkerLimits)(nil),              // 56: ringleader.rpc.v1.WorkerLimits
 	(*StartChoice)(nil),               // 57: ringleader.rpc.v1.StartChoice
 	(*Probe)(nil),                     // 58: ringleader.rpc.v1.Probe
-	(*Clearance)(nil),                 // 59: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 60: ringleader.rpc.v1.JobSecrets
-	(*StartRequest)(nil),              // 61: ringleader.rpc.v1.StartRequest
-	(*CheckpointInfo)(nil),            // 62: ringleader.rpc.v1.CheckpointInfo
-	(*FileInfo)(nil),                  // 63: ringleader.rpc.v1.FileInfo
-	(*Metric)(nil),                    // 64: ringleader.rpc.v1.Metric
-	(*SubmitJobRequest)(nil),          // 65: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 66: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 67: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 68: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 69: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 70: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 71: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 72: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 73: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 74: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 75: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 76: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 77: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 78: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 79: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 80: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 81: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 82: ringleader.rpc.v1.ListQueuesResponse
+	(*Dismiss)(nil),                   // 59: ringleader.rpc.v1.Dismiss
+	(*Clearance)(nil),                 // 60: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 61: ringleader.rpc.v1.JobSecrets
+	(*StartRequest)(nil),              // 62: ringleader.rpc.v1.StartRequest
+	(*CheckpointInfo)(nil),            // 63: ringleader.rpc.v1.CheckpointInfo
+	(*FileInfo)(nil),                  // 64: ringleader.rpc.v1.FileInfo
+	(*Metric)(nil),                    // 65: ringleader.rpc.v1.Metric
+	(*SubmitJobRequest)(nil),          // 66: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 67: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 68: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 69: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 70: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 71: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 72: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 73: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 74: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 75: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 76: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 77: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 78: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 79: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 80: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 81: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 82: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 83: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4108,64 +4153,65 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	29, // 37: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
 	28, // 38: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
 	58, // 39: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
-	59, // 40: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	60, // 41: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	61, // 42: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
-	32, // 43: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	59, // 44: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	60, // 45: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	62, // 46: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	62, // 47: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 48: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	63, // 49: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	62, // 50: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	64, // 51: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
-	62, // 52: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	62, // 53: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	42, // 54: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	65, // 55: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	66, // 56: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	67, // 57: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	68, // 58: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	69, // 59: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	70, // 60: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	71, // 61: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	72, // 62: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	73, // 63: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 64: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 65: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 66: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 67: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 68: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 69: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 70: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 71: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	38, // 72: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	40, // 73: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	74, // 74: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	75, // 75: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	76, // 76: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	77, // 77: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	78, // 78: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	79, // 79: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	80, // 80: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	81, // 81: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	82, // 82: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 83: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 84: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 85: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 86: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 87: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 88: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 89: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	27, // 90: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	39, // 91: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	41, // 92: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	74, // [74:93] is the sub-list for method output_type
-	55, // [55:74] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	59, // 40: ringleader.rpc.v1.AttachResponse.dismiss:type_name -> ringleader.rpc.v1.Dismiss
+	60, // 41: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	61, // 42: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	62, // 43: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
+	32, // 44: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	60, // 45: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	61, // 46: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	63, // 47: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	63, // 48: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 49: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	64, // 50: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	63, // 51: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	65, // 52: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
+	63, // 53: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	63, // 54: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	42, // 55: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	66, // 56: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	67, // 57: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	68, // 58: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	69, // 59: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	70, // 60: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	71, // 61: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	72, // 62: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	73, // 63: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	74, // 64: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 65: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 66: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 67: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 68: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 69: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 70: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 71: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 72: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	38, // 73: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	40, // 74: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	75, // 75: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	76, // 76: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	77, // 77: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	78, // 78: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	79, // 79: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	80, // 80: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	81, // 81: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	82, // 82: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	83, // 83: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 84: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 85: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 86: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 87: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 88: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 89: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 90: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	27, // 91: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	39, // 92: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	41, // 93: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	75, // [75:94] is the sub-list for method output_type
+	56, // [56:75] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4175,6 +4221,7 @@ func file_rpcpb_rpc_proto_init() {
 	}
 	file_rpcpb_admission_proto_init()
 	file_rpcpb_checkpoint_proto_init()
+	file_rpcpb_demand_proto_init()
 	file_rpcpb_gang_proto_init()
 	file_rpcpb_job_proto_init()
 	file_rpcpb_limits_proto_init()
@@ -4213,6 +4260,7 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachResponse_Prepare)(nil),
 		(*AttachResponse_Drain)(nil),
 		(*AttachResponse_Probe)(nil),
+		(*AttachResponse_Dismiss)(nil),
 	}
 	file_rpcpb_rpc_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}

@@ -241,6 +241,19 @@ class Cluster:
         )
         return cast(list[JobInfo], found)
 
+    def workers_wanted(
+        self,
+        device: str = "cpu",
+        *,
+        labels: Mapping[str, str] | None = None,
+        numerics_class: str | None = None,
+        no_programs: bool = False,
+    ) -> int:
+        """Returns how many workers of this kind the jobs could use, including busy ones."""
+        flags: dict[str, Any] = {"device": device, "class": numerics_class}
+        flags["label"] = [f"{name}={value}" for name, value in (labels or {}).items()]
+        return int(self._ask("worker wanted", no_programs=no_programs, **flags)["wanted"])
+
     def _submit(self, file: StrPath | None, **flags: Any) -> list[Job]:
         output = run_command("job submit", file, self._env, json=True, **flags)
         return [Job(self, job["id"]) for job in parse_lines(output)]

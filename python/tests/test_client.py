@@ -216,3 +216,12 @@ def test_no_cluster(variables: dict[str, str]) -> None:
         address = "{}:{}".format(*closed.getsockname())
         with pytest.raises(ringleader.Unreachable, match=address):
             ringleader.Cluster([address], variables["RINGLEADER_TOKEN_FILE"]).jobs()
+
+
+def test_workers_wanted(cluster: ringleader.Cluster) -> None:
+    labels = {"pool": "spot"}
+    job = cluster.submit("job.yaml", set={"how.where": labels, "how.workers.max": 1})
+    assert cluster.workers_wanted(labels=labels) == 1
+    assert cluster.workers_wanted(labels=labels, no_programs=True) == 0
+    assert cluster.workers_wanted("cuda", labels=labels) == 0
+    job.cancel()

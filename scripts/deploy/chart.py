@@ -1,6 +1,7 @@
 """Renders the Helm chart with several values, and checks what Kubernetes would get.
 
-Usage: chart.py HELM CHART EARLIER_CHART DIRECTORY. The manifests are written into the directory.
+Usage: chart.py HELM CHART EARLIER_CHART DIRECTORY KEDA. The manifests are written into the
+directory. KEDA is a folder with the source of KEDA.
 """
 
 import re
@@ -9,10 +10,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import jsonschema
 import yaml
 
 Object = dict[str, Any]
-helm, chart, earlier, directory = sys.argv[1:]
+helm, chart, earlier, directory, keda = sys.argv[1:]
 
 STORE = {"to": [{"ipBlock": {"cidr": "192.0.2.10/32"}}], "ports": [{"port": 443}]}
 CLIENT = {"podSelector": {"matchLabels": {"team": "a"}}}
@@ -23,6 +25,7 @@ POD = {
     "volumes": [{"name": "shared", "persistentVolumeClaim": {"claimName": "shared"}}],
     "volumeMounts": [{"name": "shared", "mountPath": "/shared"}],
     "serviceAccountName": "trainer",
+    "priorityClassName": "borrowed",
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"operator": "Exists"}],
 }
@@ -157,7 +160,48 @@ def check_upgrade() -> None:
         assert before[name]["spec"] | {"template": 0} == after[name]["spec"] | {"template": 0}
 
 
+def close_schema(schema: Any) -> Any:
+    """Makes a schema refuse the unknown fields that Kubernetes would silently drop."""
+    if not isinstance(schema, dict):
+        return schema
+    closed = {name: close_schema(value) for name, value in schema.items()}
+    return closed | ({"additionalProperties": False} if "properties" in schema else {})
+
+
+def check_on_demand() -> None:
+    marks = {"podLabels": {"kueue.x-k8s.io/queue-name": "a"}, "podAnnotations": {"cost": "1"}}
+    spot = {
+        "devices": ["cuda:0"],
+        "onDemand": {"max": 6, "idle": "90s", "class": "cuda/x"},
+        "extraArgs": ["--label=gpu=h100", "--label", "site=a"],
+    }
+    release = render("demand", chart, {"workers": {"spot": POD | marks | spot, "cpu": marks}})
+    assert "Deployment/worker-spot" not in release
+    scaled, login = (release.pop(f"{k}/worker-spot") for k in ("ScaledJob", "TriggerAuthentication"))
+    for o in scaled, login:
+        file = Path(keda, "config/crd/bases", f"keda.sh_{o['kind'].lower()}s.yaml")
+        (version,) = yaml.safe_load(file.read_text())["spec"]["versions"]
+        assert o["apiVersion"] == "keda.sh/" + version["name"]
+        jsonschema.validate(o, close_schema(version["schema"]["openAPIV3Schema"]))
+    # kubernetes-validate does not know KEDA's kinds, so it gets the Job that KEDA would create.
+    job = scaled | {"apiVersion": "batch/v1", "kind": "Job", "spec": scaled["spec"]["jobTargetRef"]}
+    Path(directory, "demand.yaml").write_text(yaml.safe_dump_all([job, *release.values()]))
+
+    for workload in job, release["Deployment/worker-cpu"]:
+        metadata = workload["spec"]["template"]["metadata"]
+        assert marks["podLabels"].items() <= metadata["labels"].items()
+        assert marks["podAnnotations"] == metadata["annotations"]
+    assert marks["podLabels"].items() <= scaled["metadata"]["labels"].items()
+    assert (get_pod(job)["restartPolicy"], job["spec"]["backoffLimit"]) == ("Never", 0)
+    assert "--exit-when-idle=90s" in get_pod(job)["containers"][0]["args"]
+    assert scaled["spec"]["triggers"][0]["metadata"]["url"].endswith(
+        "/v1/demand?device=cuda&label=pool%3Dspot&label=gpu%3Dh100&label=site%3Da"
+        "&no_programs=true&class=cuda%2Fx"
+    )
+
+
 check_defaults()
+check_on_demand()
 check_all_values()
 check_scratch()
 check_upgrade()

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs Slurm on this machine with one node of 8 CPUs, and the batch script in DIR/workspace: the first run of a job nears its time
 # limit, and Slurm requeues the second. Then programs train, with $PYTHON and the wheels in $INDEX.
-# Called by test.sh in a network namespace of its own.
+# Called by test.sh in a network namespace of its own. With "pool" after DIR, it tests only pool.sh.
 set -euo pipefail
 dir=$1 work=$1/workspace
 export PATH=$dir/bin:$PATH
@@ -43,7 +43,10 @@ ReturnToService=2
 MpiDefault=none
 GresTypes=gpu
 NodeName=slurm-test NodeAddr=127.0.0.1 Gres=gpu:2 CPUs=8 RealMemory=8000 State=UNKNOWN
-PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP
+PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP PriorityTier=2
+PartitionName=borrowed Nodes=ALL MaxTime=INFINITE State=UP PriorityTier=1 GraceTime=30
+PreemptType=preempt/partition_prio
+PreemptMode=CANCEL
 CONF
 # Two files stand for GPUs: Slurm hands them out. Only the emulated driver in DIR/gpu computes.
 for i in 0 1; do mknod "$dir/gpu$i" c 1 3; done
@@ -70,6 +73,10 @@ until_is() {
 until_is idle sinfo --noheader --format %t
 
 cd "$work"
+# shellcheck source=scripts/deploy/slurm-pool.sh
+(. "$(dirname "$0")/slurm-pool.sh")
+[ "${2:-}" != pool ] || exit 0
+
 export RINGLEADER_HEAD=127.0.0.1
 id=$(sbatch --parsable --ntasks=3 ringleader.sbatch)
 until_is step ringleader checkpoint list run/store

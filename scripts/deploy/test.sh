@@ -2,6 +2,7 @@
 # Tests the files of deploy/ with the programs that read them. Runs as root on Debian 12 or a like system.
 #
 #   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [tarball] [wheel] [prometheus]       default: all of them
+#   scripts/deploy/test.sh pool       only the part of "slurm" that tests pool.sh; needs only "make build"
 #
 # Packages come from apt, PyPI and npm. They are installed on a copy of this machine's files. Downloads and images stay in .cache/deploy.
 set -euo pipefail
@@ -91,10 +92,11 @@ test_chart() {
   rm -rf "$out" && mkdir -p "$out"
   "$helm" lint --strict --quiet "$chart"
   git archive c3b923f1:$chart --prefix=earlier/ | tar -x -C "$out"
-  "$python/python" "$here/chart.py" "$helm" "$chart" "$out/earlier" "$out"
+  "$python/python" "$here/chart.py" "$helm" "$chart" "$out/earlier" "$out" "$("$here/keda.sh")"
   "$python/kubernetes-validate" --strict "$out"/*.yaml >/dev/null
   local wrong
-  for wrong in coordinator.replicas=2 image.tag=latest workers.gpu.replicas=1 cordinator.replicas=3 coordinator.stores=jobs workers.cpu.allowPrograms=yes; do
+  for wrong in coordinator.replicas=2 image.tag=latest workers.gpu.replicas=1 cordinator.replicas=3 coordinator.stores=jobs workers.cpu.allowPrograms=yes \
+    workers.cpu.podLabels.ringleader/pool=x workers.cpu.onDemand.max=2,{workers.cpu.onDemand.idle=0s,coordinator.http.enabled=false,'workers.cpu.devices={cpu,cpu}'}; do
     ! "$helm" template demo "$chart" --set "$wrong" >/dev/null 2>&1 || die "the chart accepts --set $wrong"
   done
 }
@@ -208,7 +210,7 @@ test_slurm() {
   rm -rf "$dir" && mkdir -p "$dir/bin" "$dir/workspace"
   cp $program "$dir/bin/ringleader"
   add_gpu "$dir/gpu"
-  cp deploy/slurm/ringleader.sbatch "$dir/workspace/"
+  cp deploy/slurm/{ringleader.sbatch,pool.sh} "$dir/workspace/"
   (cd "$dir/workspace" && "$dir/bin/ringleader" data import "$here/../../examples/data/complete-journey/purchases.parquet" --out shop \
     --user household_id --item product_id --time unix_s)
   sed 's|^  data: .*|  data: shop|; s|^  steps: .*|  steps: 60|' examples/retail.yaml >"$dir/workspace/job.yaml"
@@ -219,6 +221,15 @@ test_slurm() {
   # A network of its own: Slurm's ports may be taken, and its daemons end with the namespace's last process.
   unshare --net --uts --mount "$here/slurm.sh" "$dir"
   check_gpu_digest Slurm "$(cat "$dir/gpu-digest")"
+}
+
+test_pool() {
+  need slurmctld slurm-wlm munge
+  local dir=$cache/pool
+  rm -rf "$dir" && mkdir -p "$dir/bin" "$dir/workspace"
+  cp bin/ringleader "$dir/bin/"
+  cp deploy/slurm/pool.sh examples/programs/regression.{py,yaml} "$dir/workspace/"
+  PYTHON=$(scripts/python-venv.sh) unshare --net --uts --mount "$here/slurm.sh" "$dir" pool
 }
 
 test_prometheus() {
@@ -323,7 +334,7 @@ offline_in_root() {
 parts=("$@")
 [ $# -gt 0 ] || parts=(chart units image compose slurm deb tarball wheel prometheus)
 for part in "${parts[@]}"; do
-  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, deb, tarball, wheel, prometheus"
+  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, pool, deb, tarball, wheel, prometheus"
   say "$part (after $SECONDS s)"
   "test_$part"
 done

@@ -27,6 +27,7 @@ coordinator:
   volumes: []
   volumeMounts: []
   serviceAccountName: ""  # for a cloud's roles of pods
+  priorityClassName: ""
   nodeSelector: {}
   tolerations: []
 
@@ -46,6 +47,17 @@ workers:
 #    allowPrograms: true
 #    extraArgs: [--label=gpu=h100, --allow-store=s3://bucket]
 #    env: [{name: UV_DEFAULT_INDEX, value: "https://packages.example.com/simple"}]
+#    podLabels: {kueue.x-k8s.io/queue-name: research}
+#    podAnnotations: {example.com/cost-center: ml}
+#  spot:
+#    devices: ["cuda:0"]
+#    resources: {limits: {nvidia.com/gpu: 1}}
+#    priorityClassName: borrowed
+#    onDemand:                                     # a KEDA ScaledJob instead of fixed replicas
+#      max: 16
+#      idle: 5m                                    # --exit-when-idle
+#      class: ""                                   # the pool's numerics class, if the cluster has several
+#      tokenSecret: ""                             # a Secret with a viewer's token under "token". Default: RELEASE-viewer
 
 # Environment of all workers, for credentials of an S3 store.
 workerEnvFrom: []         # - secretRef: {name: s3-credentials}

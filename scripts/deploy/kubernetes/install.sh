@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Installs Kubernetes, Helm, containerd, Argo Workflows and MinIO into the cache, and links their
-# programs in .cache/kubernetes/bin.
+# Installs Kubernetes, Helm, containerd, and MinIO into the cache, and links their programs in
+# .cache/kubernetes/bin. The arguments are parts of test.sh: "argo" and "keda" add their programs.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 minio=$(scripts/minio.sh)
+keda=$(scripts/deploy/keda.sh)
 source scripts/lock.sh
 lock .cache/kubernetes
 mkdir -p .cache/kubernetes
@@ -36,6 +37,16 @@ install_argo() (
   go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o bin/ tool
 )
 
+# install_keda builds the operator with only the scaler that the chart uses. The others would need
+# the client libraries of dozens of services.
+install_keda() (
+  export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -mod=mod'
+  cp -r --no-preserve=mode "$1" keda && cd keda
+  find pkg/scalers -maxdepth 1 -name '*.go' ! -name scaler.go ! -name metrics_api_scaler.go -delete
+  sed -i '/TRIGGERS-START/,/TRIGGERS-END/{/case "metrics-api"/{n;b};/case "/d;/return scalers\./d}' pkg/scaling/scalers_builder.go
+  go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o bin/keda ./cmd/operator
+)
+
 # provide FOLDER VERSION...: fills the folder, unless it has these versions.
 provide() {
   [ "$(cat "$1/.complete" 2>/dev/null)" != "$*" ] || return 0
@@ -48,6 +59,13 @@ provide() {
 provide conda kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 coredns=1.8.4
 # Debian removes the old revisions of a version.
 provide debian 'containerd=1.6.20*' 'runc=1.1.5*' 'containernetworking-plugins=1.1.1*'
-provide argo v4.0.5
 mkdir -p bin
-ln -sfr {conda,argo,debian/usr}/bin/* debian/usr/sbin/runc "$minio" bin/
+ln -sfr {conda,debian/usr}/bin/* debian/usr/sbin/runc "$minio" bin/
+for part; do
+  case $part in
+    argo) provide argo v4.0.5 ;;
+    keda) provide keda "$keda" ;;
+    *) continue ;;
+  esac
+  ln -sfr "$part"/bin/* bin/
+done

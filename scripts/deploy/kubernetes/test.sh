@@ -2,19 +2,19 @@
 # Starts Kubernetes with one node, installs the Helm chart, and runs tests there. Needs root on
 # Debian 12. Programs and logs stay in .cache/kubernetes.
 #
-#   scripts/deploy/kubernetes/test.sh [program] [metrics] [argo] [rollout]       default: all
+#   scripts/deploy/kubernetes/test.sh [program] [metrics] [argo] [rollout] [keda]       default: all
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 cd "$here/../../.."
-[ $# -gt 0 ] || set -- program metrics argo rollout
+[ $# -gt 0 ] || set -- program metrics argo rollout keda
 
 if [ ! -e /run/isolated ]; then
   [ $EUID = 0 ] || { echo "test-kubernetes: needs root" >&2; exit 1; }
   for part; do
-    [ -x "$here/test-$part.sh" ] || { echo "test-kubernetes: part $part: allowed: program, metrics, argo, rollout" >&2; exit 1; }
+    [ -x "$here/test-$part.sh" ] || { echo "test-kubernetes: part $part: allowed: program, metrics, argo, rollout, keda" >&2; exit 1; }
   done
   hash curl ip jq micromamba /usr/bin/python3
-  "$here/install.sh"
+  "$here/install.sh" "$@"
   "$here/../test.sh" image
   ln -sfn "$("$here/../index.sh")" .cache/kubernetes/index
   exec "$here/isolate.sh" timeout --foreground 30m "$here/test.sh" "$@"

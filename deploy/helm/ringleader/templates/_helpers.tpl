@@ -42,7 +42,7 @@ securityContext:
   runAsGroup: 65532
   fsGroup: 65532
   seccompProfile: {type: RuntimeDefault}
-{{- range $field, $value := pick . "serviceAccountName" "runtimeClassName" "nodeSelector" "tolerations" }}
+{{- range $field, $value := pick . "serviceAccountName" "runtimeClassName" "priorityClassName" "nodeSelector" "tolerations" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
 {{- end }}

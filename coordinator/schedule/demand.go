@@ -1,0 +1,106 @@
+package schedule
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// The demand has no rules of its own for turns, limits and priorities. It offers the allocator an
+// ample supply of imaginary workers, and counts how many of them the jobs take.
+
+// WorkerKind describes the workers that a caller could start.
+type WorkerKind struct {
+	Device     string // cpu or cuda
+	Labels     map[string]string
+	AnyLabels  bool   // they have whichever labels a job needs
+	Class      string // empty: whichever numerics class a job needs
+	NoPrograms bool
+}
+
+// includes reports whether a registered worker is of this kind. It may have further labels.
+func (kind WorkerKind) includes(w *logpb.Worker) bool {
+	return w != nil && state.DeviceKind(w.Device) == kind.Device && (&zone{where: kind.Labels}).contains(w) &&
+		(kind.Class == "" || kind.Class == w.NumericsClass)
+}
+
+// CountWanted returns how many workers of a kind the jobs could use, including those that they have
+// already. Like Decide, it is a pure function.
+func CountWanted(now time.Time, v View, policy Policy, kind WorkerKind) (wanted int) {
+	// Pauses between moves are over by the time that a new worker arrives.
+	v.Plans, policy.RestTime = nil, 0
+	actual, k := surveyCluster(now, v, policy), surveyCluster(now, v, policy)
+	allocate(actual)
+	k.addSupply(kind)
+	for i, c := range k.claims {
+		if served := actual.claims[i]; c.isQueued() && served.size >= c.minSize() && !served.retries && !c.Demand.Mixed {
+			c.kind.class = v.State.ClassFor(c.Job, served.group[0].class) // it is about to begin
+		}
+		if _, all, _ := k.findRefusals(c); all {
+			c.ceiling = max(c.minSize(), c.countMembers())
+		}
+		if c.Demand.Device == kind.Device && (kind.AnyLabels || c.zone.contains(&logpb.Worker{Label: kind.Labels})) {
+			c.groups = k.listSuppliedGroups(c)
+		}
+	}
+	to := allocate(k)
+	for _, c := range k.claims {
+		staying := slices.DeleteFunc(c.listSeated(), func(id string) bool { _, moved := to[id]; return moved })
+		for _, id := range slices.Concat(staying, c.joiners) {
+			if k.isImaginary(id) || kind.includes(v.State.Worker(id)) {
+				wanted++
+			}
+		}
+	}
+	return wanted
+}
+
+// imaginary begins the ids of the supply. No real id has it, since it is not UTF-8, and it sorts
+// last, so that jobs take real workers first.
+const imaginary = "\xff"
+
+func (k *cluster) isImaginary(id string) bool { return k.supply != nil && id >= imaginary }
+
+// addSupply makes a pool of imaginary workers that is larger than all jobs together.
+func (k *cluster) addSupply(of WorkerKind) {
+	n := k.v.State.WorkerCount()
+	for _, c := range k.claims {
+		n = min(n+c.maxSize(), state.MaxWorkers)
+	}
+	k.settling = false
+	able := ability{exact24: true, noPrograms: of.NoPrograms} // of the leader's own version
+	k.supply = &pool{kind: kind{device: of.Device, class: of.Class}, ability: able, present: n, left: n}
+	for i := range n {
+		k.supply.free = append(k.supply.free, imaginary+strconv.Itoa(state.MaxWorkers+i))
+	}
+}
+
+// listSuppliedGroups is listGroups with the supply, or nil if its numerics class rules the job out.
+func (k *cluster) listSuppliedGroups(c *claim) [][]*pool {
+	own, groups := c.kind, slices.Clone(c.listGroups())
+	if k.supply.class != "" && !c.Demand.Mixed {
+		own.class = k.v.State.ClassFor(c.Job, k.supply.class)
+	}
+	mayMove := c.MayMove && c.countMembers() == 0 && !c.expectsClass() && state.CanMoveTo(c.Job, k.supply.class)
+	switch {
+	case own.class == "" && !c.Demand.Mixed: // the new workers may match none of the present ones
+		return append(groups, []*pool{k.supply})
+	case c.kind.class != "" && c.kind != own && !mayMove:
+		return nil
+	}
+	return append([][]*pool{append(slices.Concat(c.zone.groups[own]...), k.supply)}, groups...)
+}
+
+// listSeated returns the workers that countMembers counts.
+func (c *claim) listSeated() []string {
+	switch {
+	case c.isQueued():
+		return nil
+	case c.hasEnded():
+		return slices.Clone(c.gang.survivors)
+	}
+	return listIDs(state.Current(c.Job))
+}

@@ -1,0 +1,86 @@
+package schedule
+
+import (
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// Gradients travel only between neighbouring machines. So if no side (cutoff.go) is large enough, a
+// job may still train on a ring that avoids the broken paths. That is the last resort, since such a
+// gang may not survive the loss of a machine.
+
+// settleForRing cuts a job off from all workers but those of one ring of how.workers.min, and
+// reports whether it did. out has the workers that the best side leaves out.
+func (k *cluster) settleForRing(c *claim, ends map[string]*end, out map[*end]bool) bool {
+	var able []*logpb.Worker
+	weights, onSide := map[string]*end{}, 0
+	for w := range k.v.State.Workers() {
+		if e := k.weighWorker(c, w); e.able > 0 {
+			if able, weights[w.Id] = append(able, w), e; !out[ends[w.Id]] {
+				onSide++
+			}
+		}
+		if onSide >= c.minSize() {
+			return false
+		}
+	}
+	ring := k.findRing(c, able, weights)
+	if c.isRing = ring != nil; c.isRing {
+		for w := range k.v.State.Workers() {
+			c.cutOff[w.Id] = true
+		}
+		for _, w := range ring {
+			delete(c.cutOff, w.Id)
+		}
+	}
+	return c.isRing
+}
+
+// findRing returns the ring with the most members, and then the most free workers, or nil. The
+// search is greedy, and keeps the order of ranks.
+func (k *cluster) findRing(c *claim, able []*logpb.Worker, weights map[string]*end) (best []*logpb.Worker) {
+	apart := map[[2]machine]bool{}
+	for _, path := range k.listBroken(c) {
+		a, b := k.findMachine(path[0]), k.findMachine(path[1])
+		apart[[2]machine{a, b}], apart[[2]machine{b, a}] = true, true
+	}
+	links := func(a, b *logpb.Worker) bool {
+		return !apart[[2]machine{machineOf(a), machineOf(b)}] && (c.Demand.Mixed ||
+			k.v.State.ClassFor(c.Job, a.NumericsClass) == k.v.State.ClassFor(c.Job, b.NumericsClass))
+	}
+	slices.SortStableFunc(able, compareRanks)
+	orders := [][]*logpb.Worker{slices.DeleteFunc(slices.Clone(able), func(w *logpb.Worker) bool { return weights[w.Id].member == 0 })}
+	for i := 0; i < len(able); i += 1 + len(able)/maxSides {
+		orders = append(orders, slices.Concat(able[i:], able[:i]))
+	}
+	var most []int
+	for _, order := range orders {
+		var ring []*logpb.Worker
+		score := []int{0, 0}
+		for _, w := range order {
+			if n := len(ring); n == 0 || n < c.minSize() && links(ring[n-1], w) && (n+1 < c.minSize() || links(w, ring[0])) {
+				ring, score[0], score[1] = append(ring, w), score[0]+weights[w.Id].member, score[1]+weights[w.Id].ready
+			}
+		}
+		if len(ring) == c.minSize() && slices.Compare(score, most) > 0 {
+			best, most = ring, score
+		}
+	}
+	return best
+}
+
+// ringWarning names a broken path between members of a new generation, or returns "".
+func (k *cluster) ringWarning(c *claim, g *logpb.Generation) string {
+	if !c.isRing {
+		return ""
+	}
+	for _, path := range k.listBroken(c) {
+		if state.RankIn(g, path[0]) >= 0 && state.RankIn(g, path[1]) >= 0 {
+			return history.AvoidsPath(c.paths.broken[path])
+		}
+	}
+	return ""
+}

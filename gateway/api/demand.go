@@ -1,0 +1,40 @@
+package api
+
+import (
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// Demand is the number of workers of one kind that the jobs could use, including busy ones.
+type Demand struct {
+	Wanted int `json:"wanted"`
+}
+
+// DemandQuery describes a kind of worker, as the flags of a worker do.
+type DemandQuery struct {
+	Device     string
+	Labels     []string // NAME=VALUE
+	Class      string
+	NoPrograms bool
+}
+
+var deviceName = regexp.MustCompile(`^(cpu|cuda(:[0-9]+)?)$`)
+
+// Request returns the query as coordinators take it, or a *ValueError.
+func (q DemandQuery) Request() (*rpcpb.GetDemandRequest, error) {
+	labels, err := job.ParseLabels(q.Labels)
+	switch {
+	case !deviceName.MatchString(q.Device):
+		return nil, &ValueError{Field: "device", Value: q.Device, Allowed: "cpu or cuda"}
+	case err != nil:
+		return nil, &ValueError{Field: "label", Value: strings.Join(q.Labels, " "), Allowed: "labels as for a worker; it " + err.Error()}
+	case !utf8.ValidString(q.Class):
+		return nil, &ValueError{Field: "class", Value: q.Class, Allowed: "a numerics class, as `worker list` shows it"}
+	}
+	device, _, _ := strings.Cut(q.Device, ":")
+	return &rpcpb.GetDemandRequest{Device: device, Label: labels.Map(), NumericsClass: q.Class, NoPrograms: q.NoPrograms}, nil
+}

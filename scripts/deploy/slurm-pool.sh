@@ -1,0 +1,72 @@
+# shellcheck shell=bash disable=SC2154
+# Tests deploy/slurm/pool.sh. slurm.sh reads this file in a subshell, once Slurm is running.
+mkdir pool
+(umask 077 && ringleader token new >pool/key &&
+  ringleader token issue --token-file pool/key --role worker >pool/worker.key &&
+  ringleader token issue --token-file pool/key --role viewer --name pool >pool/viewer)
+export RINGLEADER_COORDINATORS=127.0.0.1:7610 RINGLEADER_TOKEN_FILE=pool/key RINGLEADER_WORKER_KEY=pool/worker.key
+export RINGLEADER_POOL_DIR=pool RINGLEADER_POOL_IDLE=5s RINGLEADER_POOL_MAX=3
+export RINGLEADER_WORKER_FLAGS='--allow-programs --program-user root --lanes 1'
+
+start_coordinator() {
+  ringleader coordinator --data-dir pool/coordinator --bind "$RINGLEADER_COORDINATORS" --stores "$work/pool/jobs" 2>>pool/coordinator.log &
+  coordinator=$!
+}
+run_pool() { RINGLEADER_TOKEN_FILE=pool/viewer ./pool.sh --partition=borrowed; }
+count_pool() { squeue --noheader --name ringleader-pool-slurm | wc -l; }
+# want_pool N WHEN: runs the script twice, and checks the number of its Slurm jobs.
+want_pool() {
+  run_pool
+  run_pool
+  [ "$(count_pool)" = "$1" ] || die "the pool has $(count_pool) workers $2, want $1"
+}
+# read_job EXPRESSION: prints a Python expression of the job j.
+read_job() { ringleader job show pooled --json | "$PYTHON" -c "import json, sys; j = json.load(sys.stdin); print($1)"; }
+
+start_coordinator
+want_pool 0 "without a job"
+for wrong in RINGLEADER_POOL_MAX=-1 RINGLEADER_POOL_IDLE=0s RINGLEADER_DEVICE=tpu RINGLEADER_WORKER_KEY=missing; do
+  [[ $(env "$wrong" ./pool.sh 2>&1) = *"$wrong: want"* ]] || die "pool.sh accepts $wrong"
+done
+
+# No checkpoint is due, so only the preemption saves a step.
+job=(regression.yaml --set how.python="$PYTHON" --set what.epochs=200 --set how.checkpoint.every=0)
+ringleader job submit "${job[@]}" --key pooled --set how.workers.min=2 --set how.workers.max=2
+for _ in 1 2 3; do
+  RINGLEADER_WORKER_FLAGS='--allow-programs --no-such-flag' run_pool
+  (($(count_pool) <= 2)) || die "workers that fail have made the pool grow to $(count_pool)"
+done
+until_is '^0$' count_pool
+RINGLEADER_DEVICE=cuda want_pool 0 "with GPUs, for a job on CPUs"
+want_pool 2 "for a job of two"
+until_is True read_job 'j["step"] > 0'
+urgent=$(sbatch --parsable --ntasks=8 --wrap 'exec sleep infinity')
+until_is JobState=RUNNING scontrol show job "$urgent"
+[ "$(scontrol show jobs | grep -c 'PreemptTime=[0-9]')" = 2 ] || die "Slurm has not preempted both workers"
+until_is waiting read_job 'j["reason_detail"]["kind"]'
+made=$(read_job 'j["step"]') stored=$(read_job 'j["checkpoints"][-1]["step"]')
+((stored >= made)) || die "the preempted workers have made $made steps, and saved $stored"
+
+# While the node is taken, the pending jobs follow the demand.
+ringleader job set pooled how.workers.max=4
+want_pool 3 "at its maximum"
+kill $coordinator && wait $coordinator
+! run_pool || die "pool.sh succeeds without a leader"
+[ "$(count_pool)" = 3 ] || die "pool.sh has changed the pool without a leader"
+start_coordinator
+ringleader job pause pooled
+want_pool 0 "for a paused job"
+ringleader job resume pooled
+want_pool 3 "after the pause"
+
+scancel "$urgent"
+until_is succeeded read_job 'j["state"]'
+(($(read_job 'j["generations"][-1]["first_step"]') >= stored)) || die "the job has gone back before step $stored"
+until_is '^0$' count_pool
+want_pool 0 "after the job"
+[ "$(ls /var/tmp/ringleader-pool-slurm-0)" = cache ] || [ -z "$(ls /var/tmp/ringleader-pool-slurm-0)" ] || die "the workers have left their folders"
+ringleader local "${job[@]}" --dir pool/undisturbed --workers 1 >/dev/null 2>&1
+digest=$(ringleader checkpoint digest pooled)
+[ "$digest" = "$(ringleader checkpoint digest pool/undisturbed)" ] || die "the pool's job has other weights than an undisturbed one"
+kill $coordinator
+echo "the pool lost all workers at step $stored, ended with the undisturbed digest $digest, and is empty"
