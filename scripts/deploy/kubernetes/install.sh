@@ -42,6 +42,7 @@ install_argo() (
 install_keda() (
   export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -mod=mod'
   cp -r --no-preserve=mode "$1" keda && cd keda
+  echo "const $(grep -ho 'externalMetricType *= .*' pkg/scalers/*.go)" >>pkg/scalers/scaler.go
   find pkg/scalers -maxdepth 1 -name '*.go' ! -name scaler.go ! -name metrics_api_scaler.go -delete
   sed -i '/TRIGGERS-START/,/TRIGGERS-END/{/case "metrics-api"/{n;b};/case "/d;/return scalers\./d}' pkg/scaling/scalers_builder.go
   go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o bin/keda ./cmd/operator
