@@ -12,7 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// TestUpgradeToAPool: a cluster of version 0.8 is upgraded one process at a time while a job trains.
+// TestUpgradeToAPool: a cluster of 0.8 is upgraded one process at a time while a job trains.
 // A worker with --exit-when-idle stays under the old leader, and leaves under the new one.
 func TestUpgradeToAPool(t *testing.T) {
 	slowtest.Mark(t)

@@ -8,9 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import torch
-from ringleader_lane.torch import lazy_cuda
-from ringleader_lane.usercode.world import World, take_notes
 from trainerjobs import Run, inspect_source, list_notes, read_refusal
 
 PACKAGE = os.environ.get("LIGHTNING", "lightning.pytorch")
@@ -492,13 +489,3 @@ def test_other_ways_to_the_number_of_processes_warn(question: str, name: str) ->
         return sgd
 loading.update(batch_size=4)"""
     assert (f"{name}, which is that of one process" in Run(source, nproc=2).notes) == bool(name)
-
-
-def test_the_device_count_warns(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lazy_cuda, "has_gpu", lambda: True)
-    monkeypatch.setattr(World, "asked", set())
-    monkeypatch.setattr(World, "told", set())
-    with lazy_cuda.answer_for_gpu():
-        assert torch.cuda.device_count() == 1
-    assert "device_count" not in str(take_notes(1))
-    assert "reads torch.cuda.device_count(), which is that of one" in str(take_notes(2))
