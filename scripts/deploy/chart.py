@@ -177,7 +177,9 @@ def check_on_demand() -> None:
     }
     release = render("demand", chart, {"workers": {"spot": POD | marks | spot, "cpu": marks}})
     assert "Deployment/worker-spot" not in release
-    scaled, login = (release.pop(f"{k}/worker-spot") for k in ("ScaledJob", "TriggerAuthentication"))
+    scaled, login = (
+        release.pop(f"{k}/worker-spot") for k in ("ScaledJob", "TriggerAuthentication")
+    )
     for o in scaled, login:
         file = Path(keda, "config/crd/bases", f"keda.sh_{o['kind'].lower()}s.yaml")
         (version,) = yaml.safe_load(file.read_text())["spec"]["versions"]

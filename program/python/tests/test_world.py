@@ -1,9 +1,11 @@
 """A script that takes the number of GPUs for the world size gets a warning."""
 
 import pytest
-import torch
-from ringleader_lane.torch import lazy_cuda
+
 from ringleader_lane.usercode.world import World, take_notes
+
+torch = pytest.importorskip("torch")
+lazy_cuda = pytest.importorskip("ringleader_lane.torch.lazy_cuda")
 
 
 def test_the_device_count_warns(monkeypatch: pytest.MonkeyPatch) -> None:
