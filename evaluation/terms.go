@@ -16,11 +16,6 @@ var (
 	trendGrid   = []float64{0, .02, .05, .1, .2, .4}
 )
 
-// outweighingScale lifts the smallest weight of trendGrid so far that the towers only order items
-// whose counts differ by less than 2.5 %. As a power of two, it keeps the order that the terms
-// alone give.
-const outweighingScale = 4096
-
 // ChooseTerms returns the terms of the score for serving, as Run chooses them. It returns nil if
 // the data set has too few users for that. It reads Data, Job, Params, Device, OpenTowers, Terms,
 // TrainedUntilMS, RewindVectors, MinHistory and Threads from the options.
@@ -95,7 +90,7 @@ func chooseUnseen(ctx context.Context, o *Options) (t *scoring.Terms, chosenOn s
 // The towers look a little too good here, because they were trained on the actions of other users
 // in the same window. So the weights of the terms tend to be too low, above all the weight of the
 // trends. Where popularity changes within a day, the towers have learned the window's popular items
-// and the trend would get no weight. The terms are then chosen alone, and outweigh the towers.
+// and the trend would get no weight. The terms are then chosen alone, and scaled by scaleTerms.
 func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Terms, err error) {
 	v := newValidation(o)
 	if v == nil {
@@ -107,16 +102,16 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Term
 	}
 	hours := v.chooseTrendHours(catalogue)
 	catalogue = catalogue.For(&scoring.Terms{TrendHours: hours})
-	scale := 1.0
+	chooser := e
 	if hours != 0 && o.Protocol == Window && !v.meta.HasLeaveOneOut() {
 		alone := *o
-		alone.OpenTowers, scale = OpenZeroTowers, outweighingScale
-		if e, err = openEmbedder(ctx, &alone, 0); err != nil {
+		alone.OpenTowers = OpenZeroTowers
+		if chooser, err = openEmbedder(ctx, &alone, 0); err != nil {
 			return nil, err
 		}
-		defer func() { err = errors.Join(err, e.Close()) }()
+		defer func() { err = errors.Join(err, chooser.Close()) }()
 	}
-	towers, err := e.searchFor(ctx, v.population, catalogue, nil, recallAt)
+	towers, err := chooser.searchFor(ctx, v.population, catalogue, nil, recallAt)
 	if err != nil {
 		return nil, err
 	}
@@ -124,18 +119,24 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Term
 		return nil, err
 	}
 	chosen, err := chooseWeights(func(terms []scoring.Terms) (all, newOnly []float64, err error) {
-		return v.measureSettings(ctx, towers, len(terms), func(w *workspace, k int) adjustScores {
-			prediction := w.predictTerms(catalogue, k)
-			return func(i int, scores []float64) { prediction.AddTerms(scores, &terms[i]) }
-		})
+		return v.measureTerms(ctx, towers, catalogue, terms)
 	})
+	if err == nil && chooser != e {
+		chosen, err = e.scaleTerms(ctx, v, catalogue, chosen)
+	}
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range []*scoring.Terms{chosen, chosen.NewOnly} {
-		t.Next, t.Related, t.Trend, t.TrendHours = scale*t.Next, scale*t.Related, scale*t.Trend, hours
-	}
+	chosen.TrendHours, chosen.NewOnly.TrendHours = hours, hours
 	return chosen, nil
+}
+
+// measureTerms returns the recalls of some settings of the terms, on all and on new targets.
+func (v *validation) measureTerms(ctx context.Context, towers source, c *scoring.Catalogue, terms []scoring.Terms) (all, newOnly []float64, err error) {
+	return v.measureSettings(ctx, towers, len(terms), func(w *workspace, k int) adjustScores {
+		prediction := w.predictTerms(c, k)
+		return func(i int, scores []float64) { prediction.AddTerms(scores, &terms[i]) }
+	})
 }
 
 // chooseWeights chooses one weight after the other from its grid. measure returns the recalls of

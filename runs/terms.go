@@ -127,7 +127,7 @@ func (f *fitted) chooseTerms(ctx context.Context, opener backends.Opener, o eval
 	if terms != nil && o.Terms == nil && f.trainedUntilMS >= o.Data.Meta().LastMS {
 		effect := "which gives trends too little weight"
 		if terms.TrendHours != 0 {
-			effect = "so the trend of the last hours outweighs the towers"
+			effect = "so the trend of the last hours outweighs the towers unless they clearly add to it"
 		}
 		fmt.Fprintf(warn, "ringleader: note: the terms of the score are chosen on days that the model was trained on, %s; "+
 			"`ringleader checkpoint choose-terms` uses the model before it\n", effect)

@@ -177,6 +177,14 @@ func (p *Prediction) Trends() []float64 {
 // so the item ranks after all items that the user did not have.
 const leftOut = 1000
 
+// The highest weights that are chosen. Users' own code subtracts 1000 to leave an item out, so the
+// terms must stay well below that.
+const (
+	MaxNext    = 40
+	MaxRelated = 8
+	MaxTrend   = 16
+)
+
 // AddTerms adds the terms to the scores of the prediction's items.
 func (p *Prediction) AddTerms(scores []float64, t *Terms) {
 	c := p.catalogue
@@ -196,9 +204,11 @@ func (p *Prediction) AddTerms(scores []float64, t *Terms) {
 		floats.AddScaled(scores, t.Trend, p.trendsFor(t))
 	}
 	if t.LeaveOut {
+		// Files of version 0.8 may have higher weights.
+		penalty := leftOut * max(1, t.Next/MaxNext, t.Related/MaxRelated, t.Trend/MaxTrend)
 		for _, item := range p.history.Item {
-			if place, found := p.items.findPlace(item); found && scores[place] > -leftOut/2 {
-				scores[place] -= leftOut
+			if place, found := p.items.findPlace(item); found && scores[place] > -penalty/2 {
+				scores[place] = min(scores[place]-penalty, -penalty/2)
 			}
 		}
 	}

@@ -192,3 +192,14 @@ func TestTrendWindows(t *testing.T) {
 		}
 	}
 }
+
+func TestHistoryIsLeftOutAtAnyScale(t *testing.T) {
+	c := Catalogue{Trends: []float64{0, 5, 9, 14}, positive: positive}
+	for _, trend := range []float64{.02, MaxTrend, 1638.4, 1e9} {
+		scores := make([]float64, 4)
+		c.Predict(&history, 90*dayMS).AddTerms(scores, &Terms{Trend: trend, LeaveOut: true})
+		if slices.Max(scores[1:]) >= scores[0] {
+			t.Errorf("trend %g: scores %v, want the only new item, 0, first", trend, scores)
+		}
+	}
+}
