@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 
@@ -21,6 +22,10 @@ type Window struct {
 	Largest int
 	// Narrow sets Frame.Narrow in all sums that are given this window, even if they take the ring.
 	Narrow bool
+	// Whole is 0, or the size of the caller's region. Then each sum has the same offset in the
+	// window as its data has in the region, and stays valid until the caller sums that data again.
+	// If the members of a machine differ in Whole, their sums take the ring.
+	Whole int
 	// Release returns when the caller no longer reads any sum in the window. It may be nil.
 	Release func() error
 	// Pin prepares new memory for a device. It may be nil. After an error, sums take the ring.
@@ -29,6 +34,7 @@ type Window struct {
 	pass    *onePass // for which the memory is
 	mapping hostmemory.Mapping
 	unpin   func()
+	file    *os.File
 }
 
 // windowSums is the size of a window in its largest sums. From 3 on, no sum overlaps the one before
@@ -40,7 +46,17 @@ const cacheLine = 64
 
 func roundToLines(bytes int) int { return (bytes + cacheLine - 1) &^ (cacheLine - 1) }
 
-func (w *Window) size() int { return windowSums * roundToLines(w.Largest) }
+// size is an odd number of cache lines with Whole, and an even one without. Members of all versions
+// refuse a window of another size than their own, so they never disagree about where a sum is.
+func (w *Window) size() int {
+	if w.Whole > 0 {
+		return roundToLines(w.Whole) | cacheLine
+	}
+	return windowSums * roundToLines(w.Largest)
+}
+
+// File returns the memory of a window with Whole, open only for reading. The window closes it.
+func (w *Window) File() *os.File { return w.file }
 
 // Close frees the memory, which is lent like the data of SumLent. The window can be used again.
 func (w *Window) Close() {
@@ -50,7 +66,10 @@ func (w *Window) Close() {
 	if w.mapping.Bytes != nil {
 		_ = w.mapping.Unmap() // fails only for memory that is not mapped
 	}
-	w.pass, w.mapping, w.unpin = nil, hostmemory.Mapping{}, nil
+	if w.file != nil {
+		w.file.Close()
+	}
+	w.pass, w.mapping, w.unpin, w.file = nil, hostmemory.Mapping{}, nil, nil
 }
 
 // readiness is what a member says when its data is complete, and the window has room.
@@ -107,6 +126,9 @@ func (p *onePass) begin(ctx context.Context, tag Tag, data []byte, region *Regio
 	if err != nil {
 		p.ring.g.endGroup(asFault(err))
 		return nil, nil, false
+	}
+	if w.Whole > 0 {
+		return sources, w.mapping.Bytes[own.offset:][:len(data)], true
 	}
 	sum = w.mapping.Bytes[p.used:][:len(data)]
 	p.used += roundToLines(len(data))
@@ -188,7 +210,10 @@ func (w *Window) mapOffer(first memoryNames) (err error) {
 	if memory := w.mapping.Bytes; len(memory) != w.size() || [16]byte(memory) != first.proof {
 		return errors.New("the mapped window is not the one that the first member has offered")
 	}
-	if w.Pin != nil {
+	if w.Whole > 0 {
+		w.file, _, err = first.window.Open(os.O_RDONLY)
+	}
+	if w.Pin != nil && err == nil {
 		w.unpin, err = w.Pin(w.mapping.Bytes)
 	}
 	return err

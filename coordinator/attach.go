@@ -96,8 +96,8 @@ func (l *leadership) finishAttach(a attaching) error {
 	w := schedule.Worker{
 		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
 		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg), Probes: a.reg.Probes,
-		ChoosesStart: a.reg.ChoosesStart, Exact24: a.reg.Exact24,
-		IdleLimit: time.Duration(a.reg.ExitWhenIdleMs) * time.Millisecond,
+		IdleLimit:    time.Duration(a.reg.ExitWhenIdleMs) * time.Millisecond,
+		ChoosesStart: a.reg.ChoosesStart, Knows09: a.reg.Knows09,
 	}
 	if h != nil {
 		w.Holding = scheduledHolding(h, now)

@@ -146,7 +146,7 @@ const (
 	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept, Demand.keep_extremes
 	inheritVersion  = 6 // Demand.inherits
 	retireVersion   = 8 // RetentionApplied
-	exact24Version  = 8 // Demand.exact24
+	jobs09Version   = 8 // Demand.needs09
 	logVersion      = state.StartsVersion
 )
 

@@ -42,6 +42,17 @@ func demandOf(s *job.Spec) *logpb.Demand {
 		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
 		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
 		Where: s.How.Where.Map(), Program: s.What.HasProgram(), Builds: s.What.Program.Environment != "",
-		Secrets: s.How.Secrets.List(), Precision: s.What.Precision, Exact24: s.What.Reduction == "exact24",
+		Secrets: s.How.Secrets.List(), Precision: s.What.Precision, Needs09: findSettingOf09(s),
 	}
+}
+
+// findSettingOf09 returns a setting that versions before 0.9 cannot read, or "".
+func findSettingOf09(s *job.Spec) string {
+	switch {
+	case s.What.Reduction == "exact24":
+		return "what.reduction: exact24"
+	case s.How.Update != "":
+		return "how.update: " + s.How.Update
+	}
+	return ""
 }

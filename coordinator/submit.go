@@ -143,7 +143,7 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 				"and a coordinator is of an earlier version, in which people share their keys", n.Key, state.ErrExists)
 		}
 	}
-	if err := n.checkReduction(ctx, c.Demand); err != nil {
+	if err := n.checkNewSettings(ctx, c.Demand); err != nil {
 		return nil, nil, err
 	}
 	c.Demand.KeepExtremes = spec.GuessesBest() && (c.Demand.KeepBest == 0 || n.l.c.requireLogVersion(ctx, keepVersion) == nil)
@@ -159,16 +159,17 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 	return c, nil, n.l.c.checkSecrets(c.Owner, c.Demand)
 }
 
-// checkReduction refuses a job that another coordinator could not read if it became the leader.
-func (n *submission) checkReduction(ctx context.Context, d *logpb.Demand) error {
-	if !d.Exact24 || n.view.LogVersion() >= exact24Version {
+// checkNewSettings refuses a job that another coordinator could not read if it became the leader.
+func (n *submission) checkNewSettings(ctx context.Context, d *logpb.Demand) error {
+	if d.Needs09 == "" || n.view.LogVersion() >= jobs09Version {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionLimit)
 	defer cancel()
-	if n.l.c.requireLogVersion(ctx, exact24Version) != nil {
-		return status.Error(codes.FailedPrecondition,
-			`what.reduction is "exact24", which needs version 0.9 or later on all coordinators; finish the upgrade, or use exact32`)
+	if n.l.c.requireLogVersion(ctx, jobs09Version) != nil {
+		field, value, _ := strings.Cut(d.Needs09, ": ")
+		return status.Errorf(codes.FailedPrecondition,
+			"%s is %q, which needs version 0.9 or later on all coordinators; finish the upgrade, or drop this setting", field, value)
 	}
 	return nil
 }

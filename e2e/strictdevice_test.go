@@ -50,12 +50,37 @@ func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
 	if got, least := w.Program["launches"], int64(2*3*2*strictBlocks); got < least {
 		t.Errorf("the program has %d launches, want at least %d", got, least)
 	}
+	// The mean gradient needs the same operators for any model of up to 16 million parameters.
+	const mean = "ringleader_lane.torch.mean."
+	ofMean := w.ByFunction[mean+"take_mean"]["launches"] + w.ByFunction[mean+"sum_squares"]["launches"]
+	if w.Ringleader["launches"] -= ofMean; ofMean == 0 || ofMean > 32 {
+		t.Errorf("the mean gradient takes %d launches, want 1 to 32", ofMean)
+	}
 	// Lower these bounds when the step becomes cheaper.
 	for kind, most := range (strictdevice.Counts{"launches": 67, "waits": 19}) {
 		if got := w.Ringleader[kind]; got == 0 || got > most {
 			t.Errorf("Ringleader adds %d %s to a step, want 1 to %d", got, kind, most)
 		}
 	}
+}
+
+// TestUpdateOnDevice: how.update changes no bit, on any number of GPUs, through kills and a resume.
+func TestUpdateOnDevice(t *testing.T) {
+	t.Parallel()
+	device, job := writeStrictJob(t, "del optimizer\n")
+	environment := append(device.Environment, "CUDA_VISIBLE_DEVICES=0,1,2", "STRICT_DEVICE_COUNTS=/dev/null")
+	const common = "--set what.optimizer.name=adamw --set what.shards=3 --set what.program.config.blocks=2 --set how.checkpoint.every=2 "
+	_, want := runLocalWith(t, environment, job, strings.Fields(common)...)
+	train := func(flags string) string {
+		dir, got := runLocalWith(t, environment, job, strings.Fields(common+"--set how.update=device "+flags)...)
+		if !strings.Contains(flags, "--stop-at") && got.StateDigest != want.StateDigest {
+			t.Errorf("%s: state digest %s after the generations %+v, want %s", flags, got.StateDigest, got.Generations, want.StateDigest)
+		}
+		return dir
+	}
+	train("--workers 3 --fault kill:worker:1@3 --fault kill:worker:0@5")
+	train("--workers 1 --fault join:worker@3")
+	train("--set how.update=host --resume " + train("--stop-at 3"))
 }
 
 // TestStrictDeviceRefuses: a tensor of the host is moved. A write that misses the GPU fails.

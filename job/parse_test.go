@@ -131,6 +131,7 @@ func TestParseRefuses(t *testing.T) {
 		{"what.negatives.in_batch=-1", "what.negatives.in_batch is -1"},
 		{"what.precision=float16", "allowed: float32, bfloat16"},
 		{"what.reduction=exact8", "allowed: exact64, exact32, exact24, exact16"},
+		{"how.update=device", "only a program with a built-in optimizer"},
 		{"what.mixed=maybe", "allowed: refuse, allow"},
 		{"what.isa=sse", "allowed: avx2, avx512, avx512_bf16, amx"},
 		{"what.epochs=3", "what.steps is 10 and what.epochs is 3; want exactly one"},

@@ -247,6 +247,16 @@ func (c *checker) checkFieldsOfPrograms(s *Spec) {
 	if s.How.Recompute && !s.What.HasProgram() {
 		c.addError("how.recompute", "is true without what.program; want false: it applies to a program's encode")
 	}
+	switch update := s.How.Update; {
+	case update == "":
+	case !s.What.HasProgram() || s.What.HasOwnOptimizer():
+		c.addError("how.update", "is %q; want no value, because only a program with a built-in optimizer has a choice: "+
+			"other jobs always update on their device", clipText(update))
+	case update == UpdateOnDevice && s.What.Mixed == "allow":
+		c.addError("how.update", "is %s with what.mixed: allow; want %s, because some workers may have no GPU", update, UpdateOnHost)
+	default:
+		c.checkChoice("how.update", update, UpdateOnHost, UpdateOnDevice)
+	}
 	switch name := best.Min + best.Max; {
 	case name == "":
 	case !s.What.HasProgram():

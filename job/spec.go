@@ -143,7 +143,10 @@ type How struct {
 	Secrets SecretNames `yaml:"secrets" json:"secrets,omitzero"`
 	// a program's encode runs again for the backward pass, so that a lane holds one graph at a time
 	Recompute bool `yaml:"recompute" json:"recompute,omitzero"`
-	Priority  int  `yaml:"priority" json:"priority"`
+	// where a PyTorch program on GPUs applies a built-in optimizer: host or device; empty: host.
+	// Both give the same weights. device is faster, and keeps the optimizer's state in GPU memory.
+	Update   string `yaml:"update" json:"update,omitzero"`
+	Priority int    `yaml:"priority" json:"priority"`
 	// queue of the cluster (`ringleader queue`); empty: the default one
 	Queue string `yaml:"queue" json:"queue,omitzero"`
 	// the job takes only workers that have all these labels (`ringleader worker --label`)
@@ -159,6 +162,12 @@ type How struct {
 	// end after this step, with a checkpoint; 0 = run to the end
 	StopAt int64 `yaml:"stop_at" json:"stop_at"`
 }
+
+// Values of How.Update.
+const (
+	UpdateOnHost   = "host"
+	UpdateOnDevice = "device"
+)
 
 // Checkpoint says when checkpoints are written, and which ones are kept.
 type Checkpoint struct {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"time"
+	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/exact"
@@ -208,9 +209,9 @@ func (g *gradients) readAdded(shards []pyproc.ShardRequest, answer shardsAnswer,
 	return added, nil
 }
 
-// decodeNumbers returns the numbers of 4 bytes that a part has.
-func decodeNumbers[T int32 | float32](part string) []T {
-	numbers := make([]T, len(part)/4)
+// decodeNumbers returns the numbers that a part has.
+func decodeNumbers[T int32 | float32 | int64 | float64](part string) []T {
+	numbers := make([]T, len(part)/int(unsafe.Sizeof(T(0))))
 	copy(littleendian.Bytes(numbers), part)
 	return numbers
 }

@@ -56,8 +56,15 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 	for r, tr := range g {
 		cfg := allreduce.DefaultConfig()
 		cfg.Rank, cfg.Size, cfg.Hang, cfg.Assemble = ringleader.Rank(r), len(g), time.Minute, time.Minute
-		group, err := allreduce.NewGroup(cfg, countedLink{links[r][0], tr}, links[(r+len(g)-1)%len(g)][1])
+		var next, prev allreduce.Link
+		if len(g) > 1 {
+			next, prev = countedLink{links[r][0], tr}, links[(r+len(g)-1)%len(g)][1]
+		}
+		group, err := allreduce.NewGroup(cfg, next, prev)
 		noError(t, err)
+		if tr.onePass {
+			group.AllowOnePass(2)
+		}
 		work := engine.Work{Reorder: true, Gather: true, Await: func(do func(context.Context)) error { do(t.Context()); return nil }}
 		for s := r; s < tr.source.program.options.What.Shards; s += len(g) {
 			work.Shards = append(work.Shards, ringleader.Shard(s))
@@ -79,7 +86,10 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 			defer group.Close(nil)
 			for errs[r] == nil && tr.StateStep() < end {
 				work.KeepHashes = tr.StateStep()%3 == 2
-				_, errs[r] = tr.validateAndStep(t, group, work)
+				var result engine.Result
+				if result, errs[r] = tr.validateAndStep(t, group, work); errs[r] == nil && tr.onStep != nil {
+					tr.onStep(group, result)
+				}
 			}
 		})
 	}

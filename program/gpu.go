@@ -63,7 +63,11 @@ func (k *keeper) computeShards(ctx context.Context, request pyproc.Request, answ
 	}
 	err := k.call(context.WithoutCancel(ctx), request, answer, o)
 	if isRetryable(err) || k.process == nil {
-		_ = k.renewProcess(ctx) // err says more
+		// A shard that is verified comes between the step's rows and its update. err says more than
+		// the errors here.
+		if k.renewProcess(ctx) == nil && k.rows != nil {
+			_ = k.change(ctx, k.rows, nil)
+		}
 	}
 	return err
 }

@@ -52,8 +52,14 @@ func (k *keeper) applyUpdate(ctx context.Context, u training.Update, request pyp
 	p, grad := k.source.program, device.SharedFile(u.Device, u.Grad)
 	// Step 0 is checked before members compare what they have written. No state has a rehearsal's.
 	if !u.Rehearsal && (k.repeatsLostUpdate(u.Step) || u.Step == 0 || u.Last || p.isChecked(u.Step)) {
+		if u.WriteGrad != nil { // the second process reads the gradient from the host
+			if err := u.WriteGrad(); err != nil {
+				return answer, err
+			}
+		}
 		return k.updateTwice(ctx, request, grad)
 	}
+	request.HasMean = u.WriteGrad != nil
 	began := time.Now()
 	if answer, err = k.sendUpdate(ctx, request, grad); err == nil {
 		p.recordShard(time.Since(began))

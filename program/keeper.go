@@ -249,7 +249,7 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 		}
 	}
 	answer, err := k.makeUpdate(ctx, u, request)
-	if err == nil {
+	if k.rows = nil; err == nil {
 		err = k.blankUnsteady(ctx, u, &answer)
 	}
 	if err != nil {

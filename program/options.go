@@ -48,6 +48,8 @@ type Options struct {
 	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
 	// Recompute is how.recompute: a lane encodes a shard again instead of keeping its graph.
 	Recompute bool
+	// UpdateOnDevice is true for how.update: device.
+	UpdateOnDevice bool
 	// VerifyEvery is how.verify.every: such steps compare Python's conversion with the trainer's.
 	VerifyEvery int64
 	// Checkpoint says which number of evaluate is the score.
@@ -86,5 +88,6 @@ func OptionsOf(spec job.Spec) Options {
 		Hang: time.Duration(deadlines.Hang), Assemble: time.Duration(deadlines.Assemble), Evaluate: time.Duration(deadlines.Evaluate),
 	}
 	o.Checkpoint.Best, o.VerifyEvery = spec.Metric(), spec.How.Verify.Every
+	o.UpdateOnDevice = spec.How.Update == job.UpdateOnDevice
 	return o
 }

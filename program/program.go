@@ -50,6 +50,7 @@ type Description struct {
 	// Revised: workers of version 0.6 may compute other bits on this kind of device.
 	Revised  bool   `json:"revised"`
 	Compiles bool   `json:"compiles"` // it has called torch.compile
+	Torch    bool   `json:"torch"`    // its model is a torch.nn.Module
 	Trainer  bool   `json:"trainer"`  // it has a trainer of Lightning or Hugging Face
 	Sampled  string `json:"-"`        // hash of some examples of a script
 	// Hooks: it has a trainer of which workers of version 0.6 would leave something out.

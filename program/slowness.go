@@ -57,3 +57,20 @@ func (s *Source) logSmallShards(shards int, longest time.Duration) {
 			"job init --workers N writes a job with one shard for each of N workers", o.What.Shards, smallShard))
 	}
 }
+
+// slowUpdateLead is how many more steps must have a slow update than a quick one.
+const slowUpdateLead = 10
+
+// logSlowUpdates advises how.update once, if the host's updates take over a tenth of the steps.
+func (s *Source) logSlowUpdates(step, update time.Duration) {
+	switch {
+	case s.slowUpdates >= slowUpdateLead || s.program.options.What.Mixed == "allow":
+	case update <= step/10:
+		s.slowUpdates--
+	default:
+		if s.slowUpdates++; s.slowUpdates == slowUpdateLead {
+			s.program.warn(fmt.Sprintf("the GPU waits for the optimizer on the host during %d %% of a step; how.update: device "+
+				"gives the same weights, and needs up to %d MB more GPU memory", 100*update/step, 1+12*s.model.Size()/1e6))
+		}
+	}
+}

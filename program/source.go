@@ -38,6 +38,9 @@ type Source struct {
 	needsFloats atomic.Bool
 	shardSizes  shardSizes
 	mark        plainMark
+	// whether the GPU computes mean gradients, and the updates of a built-in optimizer
+	means, updates trust
+	slowUpdates    int // see logSlowUpdates
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -72,6 +75,7 @@ func newSource(p *Program) (_ *Source, err error) {
 	o := &p.options
 	s, tensors := &Source{program: p}, p.ModelTensors()
 	s.needsFloats.Store(p.Plain)
+	s.means.program, s.updates.program = p, p
 	if o.What.HasOwnOptimizer() {
 		tensors = layOutTensors(p.Summed)
 		if s.keeper, err = newKeeper(s); err != nil {
@@ -117,6 +121,11 @@ func newSource(p *Program) (_ *Source, err error) {
 		s.model.Stopped = func() string { return s.keeper.hooks.Load().Stopped }
 	} else {
 		s.model.Frozen = p.frozenBeside(nil)
+		if s.model.SharedMoments = p.canOffload() && o.UpdateOnDevice; p.canOffload() && !o.UpdateOnDevice {
+			s.model.ObserveStep = s.logSlowUpdates
+		} else if o.UpdateOnDevice && !p.Torch {
+			p.note("how.update: device has no effect, because the program's model is not a torch.nn.Module")
+		}
 	}
 	return s, nil
 }
@@ -172,12 +181,20 @@ func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
 		s.readers = newReaders(s.program, l.Device.Lanes())
 	}
 	lane := &Lane{program: s.program, readers: s.readers}
-	if s.keeper != nil {
+	g := &gradients{source: s, Lane: lane, grad: grad}
+	switch {
+	case s.keeper != nil:
 		lane.executor = s.keeper.newExecutor(grad)
-	} else {
+	case s.model.SharedMoments:
+		lane.executor = &updater{forkedExecutor: newForkedExecutor(s.program, params, grad, nil), trust: &s.updates, source: s}
+	default: // the host updates, and so needs the mean
 		lane.executor = newForkedExecutor(s.program, params, grad, nil)
+		return g, nil
 	}
-	return &gradients{source: s, Lane: lane, grad: grad}, nil
+	if s.program.canOffload() {
+		g.averager = &averager{trust: &s.means, source: s, executor: lane.executor}
+	}
+	return g, nil
 }
 
 // listSpans returns the spans of the present gradient.
@@ -214,6 +231,7 @@ type gradients struct {
 	source *Source
 	*Lane
 	progress *pyproc.Progress // nil: AddShards has not needed it
+	averager *averager        // nil: the host computes the mean gradient
 
 	// for the comparison of both ways
 	grad          *os.File
@@ -262,6 +280,7 @@ func (g *gradients) releaseInitialWeights(step ringleader.Step) {
 func (g *gradients) Close() {
 	g.Lane.Close()
 	g.progress.Close()
+	g.averager.close()
 }
 
 // askShard has the lane do an operation on a shard. The request is nil if the shard is empty.

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
 	"github.com/ringleader-dev/ringleader/job"
@@ -104,6 +106,7 @@ def model(config):
 		"exact24":       narrow,
 		"own optimizer": s.recipeOptions(normed),
 		"built-in":      withBuiltIn(s.recipeOptions(normed)),
+		"on the device": onDevice(withAdamW(s.recipeOptions(normed))),
 		"joint loss":    s.jointOptions(t, smallEvaluation),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -161,7 +164,7 @@ def loss(model, batch, step):
         %[2]s
     return {"loss": plain(model, batch), "more": batch.sum()}
 `
-	for _, builtIn := range []bool{false, true} {
+	for _, builtIn := range []string{"", job.UpdateOnHost, job.UpdateOnDevice} {
 		var want string
 		for _, c := range []struct{ fault, ending string }{
 			{"pass", ""},
@@ -174,8 +177,9 @@ def loss(model, batch, step):
 		} {
 			t.Run(fmt.Sprint(c.fault, " built-in ", builtIn), func(t *testing.T) {
 				o := s.recipeOptions(readProgram(t, "base") + fmt.Sprintf(faulty, t.TempDir()+"/once", c.fault))
-				if o.What.Steps = 6; builtIn {
+				if o.What.Steps = 6; builtIn != "" {
 					o = withBuiltIn(o)
+					o.UpdateOnDevice = builtIn == job.UpdateOnDevice
 				}
 				p := s.openOnGPU(t, o)
 				if strings.Contains(c.fault, "hang") {
@@ -233,6 +237,7 @@ def spoil(step, value="nan"):
 		{"loss", "base", inLoss("total = total + spoil(step)"), 2, "NaN in the loss of shard 0"},
 		{"gradient", "base", inGradient, 2, named},
 		{"built-in", "base", inGradient, 2, named},
+		{"on the device", "base", inGradient, 2, named},
 		{"exact64", "base", inGradient, 2, named},
 		{"checked step", "base", inGradient, 3, named},
 		{"infinity", "base", inLoss("total = total + model[0].bias.sum() * spoil(step, 'inf')"), 2, "of shard 0"},
@@ -250,6 +255,8 @@ def spoil(step, value="nan"):
 			switch c.name {
 			case "built-in", "built-in statistic":
 				o = withBuiltIn(o)
+			case "on the device":
+				o = onDevice(withBuiltIn(o))
 			case "exact64":
 				o.What.Reduction = c.name
 			}
@@ -371,5 +378,34 @@ func TestWorkOfAStep(t *testing.T) {
 				t.Errorf("%.2f of the bytes leave during the backward pass, want %.2f", share, c.minEarly)
 			}
 		})
+	}
+}
+
+// TestErrorInAVerifiedShard replaces the process after it has got the rows of the tables.
+func TestErrorInAVerifiedShard(t *testing.T) {
+	s, plan := newStrictStudio(t, false), t.TempDir()+"/fail"
+	o := s.recipeOptions(readProgram(t, "base", "tables") + fmt.Sprintf(`
+import os
+plain = loss
+def loss(model, batch, step):
+    if os.path.exists(%[1]q):
+        os.remove(%[1]q)
+        raise RuntimeError("cuDNN error")
+    return call(plain, model, batch, step=step)
+`, plan))
+	o.What.Steps, o.What.Program.Sparse = 4, true
+	tr := newTrainer(t, s.openOnGPU(t, o), 1)
+	stored, want := tr.storeAt(t, 1), tr.finish(t).Digest()
+	noError(t, tr.LoadState(stored))
+	work := engine.Work{Shards: []ringleader.Shard{0, 1, 2}, KeepHashes: true}
+	work.Agree = func(ctx context.Context, _ *exact.Trailer) error {
+		noError(t, os.WriteFile(plan, nil, 0o600))
+		_, err := tr.RecomputeShards(ctx, work.Shards)
+		return err
+	}
+	_, err := tr.Step(t.Context(), tr.group, work)
+	noError(t, err)
+	if got := tr.finish(t).Digest(); got != want {
+		t.Errorf("digest %s, want %s", got, want)
 	}
 }

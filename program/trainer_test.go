@@ -66,6 +66,10 @@ type trainer struct {
 	group  *allreduce.Group
 	sent   atomic.Int64           // bytes, in a gang
 	onSend func(*allreduce.Frame) // may be nil
+	host   *meteredDevice
+	// In a gang: whether it sums in one pass, and a function that follows each step, or nil.
+	onePass bool
+	onStep  func(*allreduce.Group, engine.Result)
 }
 
 // newTrainer returns a trainer without a state.
@@ -75,7 +79,8 @@ func newTrainer(t *testing.T, p *Program, lanes int) *trainer {
 	noError(t, err)
 	dev, err := cpu.Open(cpu.Options{Lanes: lanes})
 	noError(t, err)
-	e, err := engine.Open(engine.Config{What: p.options.What, Source: source, Device: dev})
+	host := &meteredDevice{Device: dev}
+	e, err := engine.Open(engine.Config{What: p.options.What, Source: source, Device: host})
 	noError(t, err)
 	group, err := allreduce.NewGroup(allreduce.DefaultConfig(), nil, nil)
 	noError(t, err)
@@ -88,7 +93,7 @@ func newTrainer(t *testing.T, p *Program, lanes int) *trainer {
 		}
 		noError(t, dev.Close())
 	})
-	return &trainer{Engine: e, source: source, group: group}
+	return &trainer{Engine: e, source: source, group: group, host: host}
 }
 
 // trainTo makes steps, from the first state if the trainer has none, and returns the last result.

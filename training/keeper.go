@@ -57,6 +57,9 @@ type Update struct {
 	Extras []string   // Result.Extra, by shard
 	Last   bool       // the job ends with this step, by Model.HasEnded, or may by what.stop
 	Count  int64      // by which Grad was divided, and by which the keeper divides rows
+	// WriteGrad is nil unless the keeper's own GPU has computed the mean gradient. Grad is then
+	// undefined until the keeper calls WriteGrad.
+	WriteGrad func() error
 	// Rehearsal says that the result is dropped: see WithRehearsal.
 	Rehearsal bool
 	// Metrics are Evaluation.Numbers of the validation at Step; nil: it has none.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -49,6 +50,10 @@ type Model struct {
 	Keeper Keeper
 	// OneLane says that gradients are computed one after the other, on the device's first lane.
 	OneLane bool
+	// SharedMoments is SharedMemory for the moments of a built-in optimizer.
+	SharedMoments bool
+	// ObserveStep, which may be nil, gets the time of each step, and of the update within it.
+	ObserveStep func(step, update time.Duration)
 	// SteadyLanes says that a lane gets the same shards in each pass, while the worker's stay.
 	SteadyLanes bool
 	// Tables says that shards have Result.Rows. It needs a TableKeeper.

@@ -84,36 +84,60 @@ func (o *Optimizer) UpdateWithNorm(
 	if err := o.checkLengths(s, grad); err != nil {
 		return err
 	}
-	if math.IsNaN(norm) || math.IsInf(norm, 0) {
-		return fmt.Errorf("update parameters at step %d: norm of the gradient %g: want a finite one", step, norm)
+	runs, err := o.PlanUpdate(s, norm, step, steps)
+	if err != nil {
+		return err
 	}
-	set := &o.settings
-	if set.IsAdam() {
-		s.Beta1Power = float64(s.Beta1Power * set.Beta1)
-		s.Beta2Power = float64(s.Beta2Power * set.Beta2)
-	}
-	scale := clipScale(norm, set.Clip)
 	parallelFor(o.size, func(l device.Lane, lo, hi int) {
 		sums := s.Hashes.Slice(2*(lo/device.ChunkElements), 2*device.ChunkCount(hi))
 		device.Zero(l, sums)
-		for _, r := range o.runs {
-			lo, hi := max(lo, r.lo), min(hi, r.hi)
+		for i := range runs {
+			r := &runs[i]
+			lo, hi := max(lo, r.Lo), min(hi, r.Hi)
 			if lo >= hi {
 				continue
 			}
-			own := *set
-			own.LR, own.WeightDecay = r.lr, r.decay
-			lr := float32(LearningRate(own, step, steps))
 			p, m, g := s.Params.Slice(lo, hi), s.Moment1.Slice(lo, hi), grad.Slice(lo, hi)
 			hashes := device.Hashes{First: uint64(lo), Size: uint64(o.size), Sums: sums}
-			if set.IsAdam() {
-				l.AdamW(p, m, s.Moment2.Slice(lo, hi), g, adamWScalars(&own, s, lr, scale), hashes)
+			if o.settings.IsAdam() {
+				l.AdamW(p, m, s.Moment2.Slice(lo, hi), g, r.AdamW, hashes)
 			} else {
-				l.Momentum(p, m, g, momentumScalars(&own, lr, scale), hashes)
+				l.Momentum(p, m, g, r.Momentum, hashes)
 			}
 		}
 	})
 	return nil
+}
+
+// Run has the scalars that update the elements Lo..Hi-1: AdamW for adam and adamw, and Momentum for
+// the other optimizers. The runs of an update differ only in learning rate and weight decay.
+type Run struct {
+	Lo, Hi   int
+	AdamW    device.AdamW
+	Momentum device.Momentum
+}
+
+// PlanUpdate is UpdateWithNorm for a caller that applies the scalars itself. It advances the powers
+// of s, and uses none of its buffers.
+func (o *Optimizer) PlanUpdate(s *State, norm float64, step, steps int64) ([]Run, error) {
+	if math.IsNaN(norm) || math.IsInf(norm, 0) {
+		return nil, fmt.Errorf("update parameters at step %d: norm of the gradient %g: want a finite one", step, norm)
+	}
+	set := o.settings
+	if set.IsAdam() {
+		s.Beta1Power = float64(s.Beta1Power * set.Beta1)
+		s.Beta2Power = float64(s.Beta2Power * set.Beta2)
+	}
+	scale, runs := clipScale(norm, set.Clip), make([]Run, len(o.runs))
+	for i, r := range o.runs {
+		set.LR, set.WeightDecay, runs[i] = r.lr, r.decay, Run{Lo: r.lo, Hi: r.hi}
+		if lr := float32(LearningRate(set, step, steps)); set.IsAdam() {
+			runs[i].AdamW = adamWScalars(&set, s, lr, scale)
+		} else {
+			runs[i].Momentum = momentumScalars(&set, lr, scale)
+		}
+	}
+	return runs, nil
 }
 
 func adamWScalars(o *job.Optimizer, s *State, lr, scale float32) device.AdamW {

@@ -346,7 +346,7 @@ func (a *agent) registration() *rpcpb.Register {
 		SplitsSegments: true,
 		Probes:         true,
 		Forks:          true,
-		Exact24:        true,
+		Knows09:        true,
 		ChoosesStart:   a.cfg.ChooseStart != nil,
 		ExitWhenIdleMs: (a.cfg.ExitWhenIdle + time.Millisecond - 1).Milliseconds(),
 		Version:        a.cfg.Program,

@@ -59,7 +59,7 @@ func (g *generation) fewestForOnePass() int {
 	case cfg.OnePass:
 	case cfg.MachineSize > 0:
 		return cfg.MachineSize + 1
-	case copies:
+	case copies && !g.replica.FetchesSums():
 		return allreduce.FewestWithCopy
 	}
 	return 2

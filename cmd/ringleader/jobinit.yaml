@@ -78,5 +78,8 @@ how:
 {{- else}}
   # device: cpu            # or cuda
 {{- end}}
+{{- if and (index .Functions "model") (not (or (index .Functions "optimizer") (index .Functions "trainer") (index .Functions "init")))}}
+  # update: device         # on GPUs: faster, with the same weights, but needs more GPU memory
+{{- end}}
   # workers: {min: 1, max: {{.Shards}}}
   # queue: ads             # a queue of the cluster

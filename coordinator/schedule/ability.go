@@ -16,19 +16,19 @@ type Limits struct {
 // ability is what a worker's registration says about the jobs that it can train.
 type ability struct {
 	noPrograms bool
-	exact24    bool
+	knows09    bool
 	Limits
 }
 
-func (w *Worker) ability() ability { return ability{w.NoPrograms, w.Exact24, w.Limits} }
+func (w *Worker) ability() ability { return ability{w.NoPrograms, w.Knows09, w.Limits} }
 
 // findObstacle returns why a worker can never train the job, or an empty text.
 func (c *claim) findObstacle(a ability) string {
 	switch {
 	case c.Demand.Program && a.noPrograms:
 		return "what.program: " + job.NoPrograms
-	case c.Demand.Exact24 && !a.exact24:
-		return "what.reduction: exact24 needs a worker of version 0.9 or later"
+	case c.Demand.Needs09 != "" && !a.knows09:
+		return c.Demand.Needs09 + " needs a worker of version 0.9 or later"
 	case c.Demand.Program || a.BuiltIn == "" && a.BFloat16 == "":
 		return ""
 	}

@@ -286,7 +286,7 @@ func TestWantedIsBounded(t *testing.T) {
 		p.removeWorker(p.workers[0].Id)
 	}
 	for range 900 {
-		p.submit(&logpb.Demand{MinWorkers: 1, MaxWorkers: 12, Exact24: true}, &simJob{})
+		p.submit(&logpb.Demand{MinWorkers: 1, MaxWorkers: 12, Needs09: "what.reduction: exact24"}, &simJob{})
 	}
 	if n := p.countWanted(); n != state.MaxWorkers {
 		t.Errorf("%d workers are wanted; want the %d that a cluster can have", n, state.MaxWorkers)

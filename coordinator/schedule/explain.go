@@ -80,7 +80,7 @@ func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 // findRefusals returns why the first worker that refuses a job does so, and whether all workers do
 // that are present or were a moment ago. own reports whether one of them has a fault of its own.
 func (k *cluster) findRefusals(c *claim) (first history.Refusal, all, own bool) {
-	if len(c.excluded) == 0 && !c.Demand.Program && !c.Demand.Exact24 && !k.limited {
+	if len(c.excluded) == 0 && !c.Demand.Program && c.Demand.Needs09 == "" && !k.limited {
 		return first, false, false
 	}
 	all = true

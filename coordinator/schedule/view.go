@@ -107,7 +107,7 @@ type Worker struct {
 	Probes       bool   // it can probe paths, as versions from 0.8 on can
 	OtherVersion bool   // than the leader's
 	ChoosesStart bool   // it can look for an earlier attempt in a job's store
-	Exact24      bool   // it knows this reduction
+	Knows09      bool   // it reads the jobs of version 0.9
 	Accepted     string // the last job for which the worker has prepared without an error
 
 	IdleLimit time.Duration // it wants to be dismissed after this long without work; 0: never

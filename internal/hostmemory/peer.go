@@ -21,27 +21,36 @@ func NameOf(file *os.File) (Name, error) {
 
 // Map maps the whole file with a protection such as unix.PROT_READ.
 func (n Name) Map(protection int) (Mapping, error) {
-	// In another PID namespace, the number is that of another process, whose files stay unopened.
-	var stat unix.Stat_t
-	if err := unix.Stat(descriptorPath(int(n.Process), int(n.Descriptor)), &stat); err != nil {
-		return Mapping{}, fmt.Errorf("find the memory of process %d: %w", n.Process, err)
-	}
-	if err := n.checkFile(stat); err != nil {
-		return Mapping{}, err
-	}
 	mode := os.O_RDONLY
 	if protection&unix.PROT_WRITE != 0 {
 		mode = os.O_RDWR
 	}
-	file, stat, err := OpenSealed(int(n.Process), int(n.Descriptor), mode)
+	file, size, err := n.Open(mode)
 	if err != nil {
 		return Mapping{}, err
 	}
 	defer file.Close() // the mapping remains valid
-	if err := n.checkFile(stat); err != nil {
-		return Mapping{}, err
+	return Map(file, size, protection)
+}
+
+// Open opens the file with a mode such as os.O_RDONLY, and also returns its size.
+func (n Name) Open(mode int) (*os.File, int, error) {
+	// In another PID namespace, the number is that of another process, whose files stay unopened.
+	var stat unix.Stat_t
+	if err := unix.Stat(descriptorPath(int(n.Process), int(n.Descriptor)), &stat); err != nil {
+		return nil, 0, fmt.Errorf("find the memory of process %d: %w", n.Process, err)
 	}
-	return Map(file, int(stat.Size), protection)
+	if err := n.checkFile(stat); err != nil {
+		return nil, 0, err
+	}
+	file, stat, err := OpenSealed(int(n.Process), int(n.Descriptor), mode)
+	if err != nil {
+		return nil, 0, err
+	}
+	if err := n.checkFile(stat); err != nil {
+		return nil, 0, errors.Join(err, file.Close())
+	}
+	return file, int(stat.Size), nil
 }
 
 func (n Name) checkFile(stat unix.Stat_t) error {

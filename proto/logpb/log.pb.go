@@ -907,7 +907,7 @@ type Demand struct {
 	KeepExtremes  bool   `protobuf:"varint,70,opt,name=keep_extremes,json=keepExtremes,proto3" json:"keep_extremes,omitempty"`
 	Inherits      bool   `protobuf:"varint,71,opt,name=inherits,proto3" json:"inherits,omitempty"`  // the rules of version 0.7 for checkpoints apply: see coordinator/state/score.go
 	Precision     string `protobuf:"bytes,80,opt,name=precision,proto3" json:"precision,omitempty"` // what.precision; empty if a version before 0.8 has admitted the job
-	Exact24       bool   `protobuf:"varint,94,opt,name=exact24,proto3" json:"exact24,omitempty"`    // what.reduction is exact24, which versions before 0.9 cannot read
+	Needs09       string `protobuf:"bytes,94,opt,name=needs09,proto3" json:"needs09,omitempty"`     // a setting of the job that versions before 0.9 cannot read; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1152,11 +1152,11 @@ func (x *Demand) GetPrecision() string {
 	return ""
 }
 
-func (x *Demand) GetExact24() bool {
+func (x *Demand) GetNeeds09() string {
 	if x != nil {
-		return x.Exact24
+		return x.Needs09
 	}
-	return false
+	return ""
 }
 
 // DataPinned completes the spec of a job whose submitter could not read the data. The first worker
@@ -3467,7 +3467,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rkeep_extremes\x18F \x01(\bR\fkeepExtremes\x12\x1a\n" +
 	"\binherits\x18G \x01(\bR\binherits\x12\x1c\n" +
 	"\tprecision\x18P \x01(\tR\tprecision\x12\x18\n" +
-	"\aexact24\x18^ \x01(\bR\aexact24\x1a8\n" +
+	"\aneeds09\x18^ \x01(\tR\aneeds09\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

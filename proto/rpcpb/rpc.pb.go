@@ -1468,8 +1468,8 @@ type Register struct {
 	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`                                                                         // absent before version 0.8
 	Probes         bool                   `protobuf:"varint,81,opt,name=probes,proto3" json:"probes,omitempty"`                                                                        // the worker knows Probe, and serves PathService
 	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`                                        // the worker knows Prepare.start
-	Exact24        bool                   `protobuf:"varint,94,opt,name=exact24,proto3" json:"exact24,omitempty"`                                                                      // the worker knows this value of what.reduction
 	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"`                             // the worker wants a Dismiss after this long without work; 0: never
+	Knows09        bool                   `protobuf:"varint,94,opt,name=knows09,proto3" json:"knows09,omitempty"`                                                                      // the worker reads the jobs of version 0.9
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1616,18 +1616,18 @@ func (x *Register) GetChoosesStart() bool {
 	return false
 }
 
-func (x *Register) GetExact24() bool {
-	if x != nil {
-		return x.Exact24
-	}
-	return false
-}
-
 func (x *Register) GetExitWhenIdleMs() int64 {
 	if x != nil {
 		return x.ExitWhenIdleMs
 	}
 	return 0
+}
+
+func (x *Register) GetKnows09() bool {
+	if x != nil {
+		return x.Knows09
+	}
+	return false
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -3768,9 +3768,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05forks\x18\x1e \x01(\bR\x05forks\x127\n" +
 	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x12\x16\n" +
 	"\x06probes\x18Q \x01(\bR\x06probes\x12#\n" +
-	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x12\x18\n" +
-	"\aexact24\x18^ \x01(\bR\aexact24\x12)\n" +
-	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x1a8\n" +
+	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x12)\n" +
+	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x12\x18\n" +
+	"\aknows09\x18^ \x01(\bR\aknows09\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

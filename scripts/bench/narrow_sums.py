@@ -88,9 +88,7 @@ def main() -> None:
     parser.add_argument("--ringleader", default=ROOT / "bin/ringleader", type=Path)
     for log in ("movietweetings", "online-retail", "kuairand"):
         parser.add_argument(f"--{log}", type=Path, required=True, metavar="FOLDER")
-    parser.add_argument(
-        "--shards", type=int, nargs="+", default=[8, 32], choices=(4, 8, 16, 32)
-    )
+    parser.add_argument("--shards", type=int, nargs="+", default=[8, 32], choices=(4, 8, 16, 32))
     parser.add_argument("--out", default=ROOT / "docs/records/quality.md")
     options = parser.parse_args()
     binary = options.ringleader.resolve()

@@ -43,12 +43,14 @@ func (l *lane) addShards(ctx context.Context, e *Engine, shards []ringleader.Sha
 			release(ranges...)
 		}
 	}
+	s.offloaded.trustTotals(words.Empty)
 	added, err := l.adder.AddShards(ctx, e.step, shards, words, final)
 	switch {
 	case err == nil:
 		count(len(s.buckets))
 		l.cleared = released
 	case errors.Is(err, training.ErrOneByOne) && released == 0:
+		s.offloaded.trustTotals(false)
 		if s.emptyLane(l); hasJoint {
 			if _, err := l.addShard(ctx, e, e.jointShard(), func() bool { return false }); err != nil {
 				return record(e.jointShard(), shardResult{}, err)

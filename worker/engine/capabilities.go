@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 
+	"github.com/ringleader-dev/ringleader/internal/offload"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -34,11 +35,16 @@ type laneAbilities struct {
 	encoder    training.Encoder
 	reloader   training.Reloader
 	prefetcher training.Prefetcher
+	averager   offload.Averager
+	updater    offload.Updater
 }
 
 func findLaneAbilities(m *training.Model, g training.Gradients) (a laneAbilities, err error) {
 	a.reloader, _ = g.(training.Reloader)
 	a.prefetcher, _ = g.(training.Prefetcher)
+	if gpu, ok := g.(offload.Lane); ok {
+		a.averager, a.updater = gpu.Offloads()
+	}
 	if m.SteadyLanes {
 		a.adder, _ = g.(training.Adder)
 	}

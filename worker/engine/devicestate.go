@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
@@ -22,6 +23,7 @@ import (
 // states have zeros in its place.
 type deviceState struct {
 	pool      *lanePool
+	heartbeat *atomic.Uint64
 	source    training.Source
 	model     training.Model
 	size      int // number of parameters
@@ -37,23 +39,29 @@ type deviceState struct {
 	hashSumsHost []uint64     // room for a copy of hashSums
 
 	staging sync.WaitGroup // snapshots on their way to the host: see BeginSnapshot
+
+	offloaded *offloadedState // nil unless a program's GPU computes the updates
 }
 
 // vectorHashes are the parts of a state's digest that cover its vectors.
 type vectorHashes struct{ params, moments uint64 }
 
 // openDeviceState reserves the vectors. The caller closes the state after an error too.
-func openDeviceState(what job.What, source training.Source, pool *lanePool) (s *deviceState, err error) {
+func openDeviceState(what job.What, source training.Source, pool *lanePool, heartbeat *atomic.Uint64) (s *deviceState, err error) {
 	m := source.Model()
-	s = &deviceState{pool: pool, source: source, model: m, size: m.Size(), settings: what.Optimizer}
+	s = &deviceState{pool: pool, heartbeat: heartbeat, source: source, model: m, size: m.Size(), settings: what.Optimizer}
 	if s.optimizer, err = training.NewOptimizer(s.settings, m.Tensors); err != nil {
 		return s, err
 	}
+	allocMoment := device.Alloc[float32]
+	if m.SharedMoments {
+		allocMoment = device.AllocShared[float32]
+	}
 	if s.params, err = allocVector(pool.dev, &m); err == nil {
-		s.m1, err = device.Alloc[float32](pool.dev, s.size)
+		s.m1, err = allocMoment(pool.dev, s.size)
 	}
 	if err == nil && s.settings.IsAdam() {
-		s.m2, err = device.Alloc[float32](pool.dev, s.size)
+		s.m2, err = allocMoment(pool.dev, s.size)
 	}
 	if err != nil {
 		return s, fmt.Errorf("reserve state of %d parameters: %w", s.size, err)
@@ -79,7 +87,9 @@ func (s *deviceState) close() {
 // vectors returns the vectors in the order of digests and transfers.
 func (s *deviceState) vectors() []device.F32 { return []device.F32{s.params, s.m1, s.m2} }
 
-func (s *deviceState) holds() bool { return s.isComplete }
+func (s *deviceState) holds() bool {
+	return s.isComplete && (s.offloaded == nil || s.offloaded.updater.Holds())
+}
 
 func (s *deviceState) laneParams() device.F32 { return s.params }
 
@@ -135,10 +145,18 @@ func (s *deviceState) finishUpload(ops device.Lane, step ringleader.Step) error 
 	if s.isComplete = err == nil; err != nil {
 		return fmt.Errorf("install state at step %d: %w", step, err)
 	}
+	s.resetOffloaded(step)
 	return nil
 }
 
 func (s *deviceState) update(u stateUpdate) (norm float64, err error) {
+	if s.offloaded != nil {
+		return u.norm, s.updateOffloaded(u)
+	}
+	return u.norm, s.updateVectors(u)
+}
+
+func (s *deviceState) updateVectors(u stateUpdate) error {
 	first := s.pool.lanes[0]
 	u.statistics.writeMeans(first, s.params, u.examples) // the optimizer hashes them
 	st := training.State{
@@ -149,7 +167,7 @@ func (s *deviceState) update(u stateUpdate) (norm float64, err error) {
 		s.pool.spreadOperators(n, func(l *lane, lo, hi int) { do(l.ops, lo, hi) })
 	}
 	if err := s.optimizer.UpdateWithNorm(spread, &st, u.Grad, u.norm, int64(u.Step), int64(s.model.Steps)); err != nil {
-		return u.norm, &training.JobError{Err: err} // the state is unchanged
+		return &training.JobError{Err: err} // the state is unchanged
 	}
 	device.Download(first.ops, s.hashSumsHost, s.hashSums)
 	s.written = vectorHashes{}
@@ -159,10 +177,10 @@ func (s *deviceState) update(u stateUpdate) (norm float64, err error) {
 	}
 	if err := s.pool.syncLanes(); err != nil {
 		s.isComplete = false
-		return u.norm, fmt.Errorf("update: %w", err)
+		return fmt.Errorf("update: %w", err)
 	}
 	u.scalars.Beta1Power, u.scalars.Beta2Power = st.Beta1Power, st.Beta2Power
-	return u.norm, nil
+	return nil
 }
 
 func (s *deviceState) learningRate(step ringleader.Step) (rate float64, known bool) {
@@ -174,6 +192,9 @@ func (*deviceState) learningRateName() string { return "what.optimizer.lr" }
 // stepDigest hashes the moments only in a thorough check. Otherwise it uses their hash from when
 // they were written: a change of a moment then shows in the digest after the next step.
 func (s *deviceState) stepDigest(m stateMeta, c memoryCheck) (ringleader.Digest, error) {
+	if s.offloaded != nil {
+		return s.offloadedDigest(m)
+	}
 	if c.thorough {
 		return s.fullDigest(m, c)
 	}
@@ -181,6 +202,10 @@ func (s *deviceState) stepDigest(m stateMeta, c memoryCheck) (ringleader.Digest,
 }
 
 func (s *deviceState) fullDigest(m stateMeta, c memoryCheck) (digest ringleader.Digest, err error) {
+	if err := s.fetch(); err != nil {
+		return 0, err
+	}
+	c.thorough = c.thorough || s.offloaded != nil // no step reads this copy
 	read := s.hashVectors()
 	if Fenced && (read.moments != s.written.moments || c.thorough && read.params != s.written.params) {
 		err = &ChangedError{m.step}
@@ -188,12 +213,17 @@ func (s *deviceState) fullDigest(m stateMeta, c memoryCheck) (digest ringleader.
 	return m.finishDigest(read.params+read.moments, s.size), err
 }
 
-func (s *deviceState) hashVectors() vectorHashes {
-	hash, n := s.pool.hashVector, uint64(s.size)
+func (s *deviceState) hashVectors() vectorHashes { return s.hashVectorsWith(s.pool.hashVector) }
+
+func (s *deviceState) hashVectorsWith(hash func(x device.F32, first uint64) uint64) vectorHashes {
+	n := uint64(s.size)
 	return vectorHashes{hash(s.params, 0), hash(s.m1, n) + hash(s.m2, 2*n) + s.missingHash}
 }
 
 func (s *deviceState) snapshot(m stateMeta, old *checkpoints.State) (*checkpoints.State, error) {
+	if err := s.fetch(); err != nil {
+		return nil, err
+	}
 	st := s.emptySnapshot(m)
 	return st, s.downloadVectors(s.pool.copier, st, s.vectors(), old)
 }
@@ -220,6 +250,9 @@ func (s *deviceState) beginEvaluation(_ context.Context, step ringleader.Step) (
 }
 
 func (s *deviceState) copyParams() ([]checkpoints.Tensor, error) {
+	if err := s.fetch(); err != nil {
+		return nil, err
+	}
 	return s.copyVector(s.pool.copier, s.params, nil), s.pool.copier.Sync()
 }
 
@@ -265,12 +298,18 @@ func (s *deviceState) namedTensors(flat []float32) []checkpoints.Tensor {
 
 // transferDigest is stepDigest for any goroutine: it leaves the lanes that compute alone.
 func (s *deviceState) transferDigest(m stateMeta) (ringleader.Digest, error) {
+	if err := s.fetch(); err != nil {
+		return 0, err
+	}
 	return m.finishDigest(s.pool.copier.Hash(s.params, 0)+s.written.moments, s.size), s.pool.copier.Sync()
 }
 
 // readVectors copies a part of the concatenated vectors to the host, from element first on. It
 // leaves the elements of into that lie beyond them.
 func (s *deviceState) readVectors(first int, into []float32) error {
+	if err := s.fetch(); err != nil {
+		return err
+	}
 	for i, vector := range s.vectors() {
 		if lo, hi := max(first, i*s.size), min(first+len(into), (i+1)*s.size); lo < hi {
 			downloadPart(s.pool.copier, into[lo-first:hi-first], vector, lo-i*s.size)

@@ -85,6 +85,9 @@ func (x *exchange) awaitBuckets(ctx context.Context, n int) error {
 // gatherBucket sums words over lanes, brings them to the host, and takes their totals. It uses all
 // threads of a CPU once they are free.
 func (x *exchange) gatherBucket(b bucket) error {
+	if x.offloaded.knowsTotals() { // there is one lane, and its GPU has written the words
+		return nil
+	}
 	e := x.engine
 	gather := func(l *lane, lo, hi int) {
 		x.addLanes(l, x.working, lo, hi)
@@ -115,7 +118,11 @@ func (x *exchange) areLanesFree() bool {
 // gathered, a word has changed since, and the buckets are not sent.
 func (x *exchange) sumJoined(ctx context.Context, b bucket, end int) error {
 	for _, part := range x.buckets[x.next:end] {
-		if err := x.takeTotal(x.gathered[part.number].Load()); err != nil {
+		total := x.gathered[part.number].Load()
+		if x.offloaded.knowsTotals() { // the totals of the sum find a word that has changed since
+			total = x.counted[0][x.next]
+		}
+		if err := x.takeTotal(total); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"errors"
 	"math"
+	"slices"
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/device"
@@ -16,18 +18,17 @@ import (
 // was changed on its way. A member that is alone compares with the totals that its lanes counted.
 func (s *gradientSum) checkTotals(tr *exact.Trailer) error {
 	first := s.engine.lanes[0]
-	totals := s.passOverSum(first.grad, max(tr.ValidUsers(), 1))
-	if err := s.engine.syncLanes(); err != nil {
+	totals, err := s.takeMean(max(tr.ValidUsers(), 1))
+	if err != nil {
 		return err
 	}
 	for _, b := range s.buckets {
-		var err error
-		if total := totals[b.number].Load(); s.alone {
+		if total := totals[b.number]; s.alone {
 			err = s.takeTotal(total)
 		} else {
 			err = tr.CheckBucketSum(b.number, total)
 		}
-		if err != nil {
+		if s.hadWrongTotals = err != nil; err != nil {
 			return err
 		}
 	}
@@ -38,11 +39,29 @@ func (s *gradientSum) checkTotals(tr *exact.Trailer) error {
 // writeGradient writes the sum, divided by count, to grad, and returns its norm. Usually
 // checkTotals has done that already.
 func (s *gradientSum) writeGradient(grad device.F32, count int64) (norm float64, err error) {
-	if first := s.engine.lanes[0]; !first.hasMean || grad != first.grad || count != s.meanCount {
-		s.passOverSum(grad, count)
-		err = s.engine.syncLanes()
+	if first := s.engine.lanes[0]; !first.hasMean || grad != first.grad || count != s.meanCount || s.offloaded != nil {
+		_, err = s.takeMeanOnHost(grad, count)
 	}
 	return s.meanNorm, err
+}
+
+// takeMeanOnHost is passOverSum, also in a pass that was offloaded so far.
+func (s *gradientSum) takeMeanOnHost(grad device.F32, count int64) ([]int64, error) {
+	var checked []int64
+	if m := s.offloaded; m != nil {
+		s.offloaded, checked = nil, m.totals
+		if err := m.copyToLane(); err != nil {
+			return nil, err
+		}
+	}
+	counted, totals := s.passOverSum(grad, count), make([]int64, len(s.buckets))
+	for i := range totals {
+		totals[i] = counted[i].Load()
+	}
+	if checked != nil && !slices.Equal(totals, checked) {
+		return nil, errors.New("the summed gradient changed in memory after it was checked")
+	}
+	return totals, s.engine.syncLanes()
 }
 
 // passOverSum writes the sum, divided by count, to grad, and sets meanCount and meanNorm. It

@@ -21,7 +21,7 @@ func (e *Engine) stageSnapshot(old *checkpoints.State) (await func() (*checkpoin
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s, ok := e.state.(*deviceState)
-	if !ok || e.step == NoState {
+	if !ok || e.step == NoState || s.offloaded != nil {
 		return nil
 	}
 	loan := device.Borrow(e.dev, s.params.Bytes()+s.m1.Bytes()+s.m2.Bytes())

@@ -65,7 +65,7 @@ func (e *Engine) openState(abilities keeperAbilities) (modelState, error) {
 	if e.model.Keeper != nil {
 		return newKeeperState(e.what, e.model, abilities, e.heartbeat), nil
 	}
-	return openDeviceState(e.what, e.source, &e.lanePool)
+	return openDeviceState(e.what, e.source, &e.lanePool, e.heartbeat)
 }
 
 // stateMeta is the part of a job's state that the engine holds itself.

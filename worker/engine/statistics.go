@@ -64,13 +64,20 @@ func (s *statistics) sumOverMembers(ctx context.Context, group *allreduce.Group,
 
 // writeMeans replaces the statistics in params by their means over the examples of the step.
 func (s *statistics) writeMeans(l *lane, params device.F32, examples int64) {
+	if means := s.listMeans(examples); means != nil {
+		device.Upload(l.ops, params.Slice(0, len(means)), means)
+		_ = l.ops.Sync() // waits; the lane keeps an error
+	}
+}
+
+// listMeans returns nil if the statistics stay as they are.
+func (s *statistics) listMeans(examples int64) []float32 {
 	if len(s.tensors) == 0 || examples == 0 {
-		return
+		return nil
 	}
 	means := make([]float32, training.SizeOf(s.tensors))
 	for i := range means {
 		means[i] = s.sums.Mean(i, examples)
 	}
-	device.Upload(l.ops, params.Slice(0, len(means)), means)
-	_ = l.ops.Sync() // waits; the lane keeps an error
+	return means
 }

@@ -59,6 +59,7 @@ func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (R
 		work.Flags = func() []exact.Flag { return nil }
 	}
 	work.Flags = sync.OnceValue(work.Flags) // both passes raise the same flags
+	start := time.Now()
 	tr, err := e.sumGradients(ctx, group, &work, false)
 	widened := errors.Is(err, errTooNarrow)
 	if widened {
@@ -69,6 +70,9 @@ func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (R
 	}
 	began := time.Now()
 	norm, err := e.applyUpdate(ctx, group, tr, work)
+	if observe := e.model.ObserveStep; observe != nil && err == nil {
+		observe(time.Since(start), time.Since(began))
+	}
 	return Result{tr, widened, norm, time.Since(began)}, err
 }
 
@@ -176,10 +180,10 @@ func (e *Engine) computeWhileSumming(
 ) (digest ringleader.Digest, err error) {
 	ctx, end := WhileGroupLives(ctx, group)
 	x := e.sum.newExchange(group)
-	summed := make(chan error, 1)
+	summed, ended := make(chan error, 1), make(chan struct{})
 	isEarly := group.Size() > 1 && len(e.sum.buckets) > 1 // else none can travel before the end
 	if isEarly {
-		go func() { summed <- x.sumBuckets(ctx) }()
+		go func() { summed <- x.sumBuckets(ctx); close(ended) }()
 	}
 	began := time.Now()
 	if joint != nil {
@@ -195,6 +199,9 @@ func (e *Engine) computeWhileSumming(
 		}
 		close(x.lanesFree)
 		err = e.CheckMemory()
+	}
+	if err == nil && isEarly {
+		err = e.sum.offloaded.uploadUntil(ended)
 	}
 	if err != nil {
 		err = end(err)

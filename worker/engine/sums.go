@@ -24,6 +24,9 @@ type gradientSum struct {
 	meanCount int64   // the divisor of the mean that was written last
 	meanNorm  float64 // its norm
 
+	offloaded      *offloadedMean // nil: the host computes the mean of this pass
+	hadWrongTotals bool           // in the last pass that checked them
+
 	step ringleader.Step // of this pass; a digest may drop the engine's while buckets travel
 
 	order   bucketOrder
@@ -64,6 +67,7 @@ func (s *gradientSum) beginPass(group *allreduce.Group, working int) {
 	for _, l := range s.engine.lanes {
 		s.emptyLane(l)
 	}
+	s.offloaded = s.beginOffloading()
 }
 
 // emptyLane forgets what the lane has added to its sum.

@@ -72,7 +72,12 @@ func (e *Engine) applyUpdate(ctx context.Context, group *allreduce.Group, tr *ex
 	if v := e.findValidated(); v != nil {
 		u.Metrics = v.Numbers
 	}
-	if u.norm, err = e.sum.writeGradient(u.Grad, u.Count); err != nil {
+	if e.sum.offloaded != nil && e.lanes[0].hasMean {
+		u.norm, u.WriteGrad = e.sum.meanNorm, func() error {
+			_, err := e.sum.writeGradient(u.Grad, u.Count)
+			return err
+		}
+	} else if u.norm, err = e.sum.writeGradient(u.Grad, u.Count); err != nil {
 		return u.norm, fmt.Errorf("update: %w", err)
 	}
 	if norm, err = e.state.update(u); err != nil {

@@ -49,6 +49,7 @@ type words[T allreduce.Number] struct {
 	freeHost   func()
 	window     allreduce.Window
 	uploader   device.Lane
+	onSum      func(b bucket, sum []T) // if set, it takes the place of the upload
 }
 
 // reserve allocates the words of the host and the first lane, and chooses the engine's bucket size
@@ -168,7 +169,9 @@ func (w *words[T]) sumOverMembers(ctx context.Context, group *allreduce.Group, s
 	// No joined bucket is longer.
 	w.window.Largest = min(w.lanes[0].Bytes(), group.LongSum()+device.Buf[T]{N: w.bucketSize}.Bytes())
 	sum, err := allreduce.SumThrough(ctx, group, step, uint32(b.number), w.host[b.lo:b.hi], w.region, &w.window)
-	if err == nil {
+	if err == nil && w.onSum != nil {
+		w.onSum(b, sum)
+	} else if err == nil {
 		device.QueueUpload(w.uploader, w.lanes[0].Slice(b.lo, b.hi), sum)
 	}
 	return err

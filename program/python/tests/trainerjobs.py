@@ -172,7 +172,8 @@ class Job:
         extras = [json.loads(answer["extra"]) for answer in answers]
         self.sums = self.sums or read_bits(extras[0]["sums"])
         request = {"step": step, "seed": step, "shards": extras, "metrics": metrics}
-        return self.keeper.call("update", {**request, "check": False, "want": None}, vector.file)
+        plain = {"check": False, "want": None, "has_mean": False}
+        return self.keeper.call("update", {**request, **plain}, vector.file)
 
     def train(self, restarts: tuple[int, ...]) -> dict[str, Any]:
         told = tempfile.TemporaryFile("w+", buffering=1)  # noqa: SIM115

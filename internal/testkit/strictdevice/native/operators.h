@@ -48,6 +48,8 @@ c10::IValue mapTensors(const c10::IValue& value, const Replace& replace) {
   return mapped;
 }
 
+inline int64_t bytesOf(const at::Tensor& t) { return t.is_sparse() ? 0 : t.numel() * t.itemsize(); }
+
 class Kernel final : public c10::OperatorKernel {
  public:
   Kernel(const c10::OperatorHandle& op, c10::DispatchKey host_key, bool is_pointwise)
@@ -78,6 +80,7 @@ class Kernel final : public c10::OperatorKernel {
     Twins twins;
     std::vector<at::Tensor> written;
     bool waits = waits_;
+    int64_t touched = 0;
     at::Generator generator = Generator::getDefault();
     for (size_t i = 0; i < formals.size(); i++) {
       c10::IValue& value = (*stack)[base + i];
@@ -92,6 +95,8 @@ class Kernel final : public c10::OperatorKernel {
                       formals[i].name(), " of ", stem_, " on ", t.device(), ", and others on cuda:0");
           return t;
         }
+        bool is_read = !is_written || !(formals[i].is_out() || copies_ || stem_ == "zero" || stem_ == "fill");
+        touched += (is_read + is_written) * bytesOf(t);
         if (is_written) written.push_back(twins.toHost(t));
         return twins.toHost(t);
       });
@@ -118,6 +123,7 @@ class Kernel final : public c10::OperatorKernel {
     for (const at::Tensor& twin : written) twins.toDevice(twin);
     for (size_t i = base; i < stack->size(); i++) {
       (*stack)[i] = copies_ ? given[0] : mapTensors((*stack)[i], [&](const at::Tensor& t) {
+        if (!op.schema().is_mutable()) touched += bytesOf(t);
         // New memory is full of NaN and -1.
         if (stem_.rfind("empty", 0) == 0 && t.has_storage() && t.storage().nbytes() > 0) {
           std::memset(t.storage().mutable_data(), 0xff, t.storage().nbytes());
@@ -125,6 +131,7 @@ class Kernel final : public c10::OperatorKernel {
         return twins.toDevice(t);
       });
     }
+    if (launches_ || copies_) driver.count("touched", touched, stem_.c_str());
   }
 
  private:

@@ -3,7 +3,6 @@
 import ctypes
 import fcntl
 import os
-import sys
 from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
@@ -42,14 +41,18 @@ def follow_plan(path: Path) -> None:
     hang() if fault == "hang" else fail("the planned fault")
 
 
-class Stream:
-    """Is torch.cuda.Stream. All streams share one queue."""
+def define_stream(torch: Any) -> type:
+    """Returns torch.cuda.Stream. All streams share one queue."""
 
-    def wait_stream(self, other: Any) -> None:
-        pass
+    def new(cls: type) -> Any:
+        return torch.Stream.__new__(cls, stream_id=0, device_index=0, device_type=1)
 
-    def synchronize(self) -> None:
-        sys.modules["torch"].accelerator.synchronize(0)
+    methods = {
+        "__new__": new,
+        "wait_stream": lambda *_: None,
+        "synchronize": lambda _: torch.accelerator.synchronize(0),
+    }
+    return type("Stream", (torch.Stream,), methods)
 
 
 class Runtime:
@@ -103,7 +106,7 @@ def install(torch: Any) -> None:
     native._cuda_synchronize = lambda: torch.accelerator.synchronize(0)
     native._cuda_getCurrentRawStream = lambda index: 0
     cuda.current_stream = lambda device=None: torch.accelerator.current_stream(0)
-    cuda.Stream, cuda.stream = Stream, lambda stream: nullcontext()
+    cuda.Stream, cuda.stream = define_stream(torch), lambda stream: nullcontext()
     cuda.Event = lambda **options: torch.Event("cuda", **options)
     cuda.graphs._cuda_isCurrentStreamCapturing = lambda: False
 

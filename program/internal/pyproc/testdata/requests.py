@@ -32,7 +32,7 @@ def main() -> None:
     opener = importlib.import_module("ringleader_lane.server.processes").Opener
     lane = importlib.import_module("ringleader_lane.server.lane").Lane
     requests = {}
-    for name, method in [*vars(opener).items(), *vars(lane).items()]:
+    for name, method in [*vars(opener).items(), *inspect.getmembers(lane)]:
         if inspect.isfunction(method) and not name.startswith("_"):
             parameters = list(inspect.signature(method).parameters)
             if len(parameters) > 1:  # beside self

@@ -67,6 +67,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "plain": checked.needs_plain,
         "revised": checked.needs_plain or is_revised(program),
         "compiles": uses_dynamo(),
+        "torch": not program.functions.has_arrays(),
         "extras": any("extra" in result for result in checked.results),
         "evaluates": program.functions.has("evaluate"),
         "epochs": program.functions.uses_epochs(),

@@ -322,6 +322,7 @@ class Description(TypedDict, total=False):
     with_logs: str
     trainer: bool
     compiles: bool
+    torch: bool
     versions: str
     gradient: str
     evaluates: bool
@@ -421,6 +422,7 @@ class UpdateRequest(TypedDict):
     seed: int
     shards: list[ShardExtra]
     count: int  # by which the rows are divided
+    has_mean: bool  # the gradient is on the GPU already
     check: bool
     want: Proof | None
     metrics: dict[str, int] | None  # bits of float64; None: the step has no validation

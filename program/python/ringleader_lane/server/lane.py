@@ -51,6 +51,7 @@ from ..runtime.keepers import open_keeper
 from ..runtime.program import Program, read_sequences
 from ..state.keeper import Keeper, read_state
 from ..usercode.world import tell_questions
+from .offload import Offloading
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -71,7 +72,7 @@ def expand_indices(*shards: ShardRequest) -> None:
             shard["indices"] = list(range(sent))
 
 
-class Lane:
+class Lane(Offloading):
     """Computes gradients or evaluates, or holds the state of a program with its own optimizer."""
 
     def __init__(self, program: Program) -> None:
@@ -205,7 +206,7 @@ class Lane:
         return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
 
     def hash(self, _: Empty) -> Published:
-        return {"hash": self.keeper.combine(self.keeper.read_hashes())}
+        return {"hash": self.keeper.hash_model()}
 
     def hash_tables(self, _: Empty) -> Published:
         return {"hash": checksum(self.keeper.hash_tables())}

@@ -91,6 +91,7 @@ class Keeper(abc.ABC):
         self.job, self.constants = options["job"], options["constants"]
         self.function = "update" if functions.has("update") else "optimizer"  # to blame
         self.fork = options["fork"]
+        self.has_mean = False  # the GPU has computed the mean gradient of this update itself
         self.must_restart = False  # see Published
         self.notes: list[str] = []  # that the worker has not got yet
         self.settings: Settings = {}  # that the lanes need beside the tensors
@@ -223,8 +224,13 @@ class Keeper(abc.ABC):
         text = json.dumps([[hashes[name] for name in self.hashes], self.settings])
         return int.from_bytes(hashlib.sha256(text.encode()).digest()[:8], "big")
 
+    def hash_model(self) -> int:
+        """Reads the model again. Returns the published hash, unless the model has changed."""
+        return self.combine(self.read_hashes())
+
     def update(self, request: UpdateRequest) -> Published:
         """Applies the mean gradient. With check, the answer has a proof for a replay."""
+        self.has_mean = request["has_mean"]
         self.take_gradient(request["shards"])
         self.functions.metrics = unpack_metrics(request["metrics"])
         before, settings = self.survey_program().found, self.settings

@@ -28,7 +28,7 @@ class Plan(NamedTuple):
     kinds: torch.Tensor  # by row: its place in columns
     rows: torch.Tensor  # by row: its weight
     tails: torch.Tensor  # by byte of a tail: its weight
-    ends: torch.Tensor  # of each tensor's tail, then of its rows, in the terms of all hashes
+    ends: torch.Tensor  # of each tensor's tail, then of its rows, then of the total, in all terms
 
 
 def weigh(first: int, count: int) -> Any:
@@ -46,29 +46,44 @@ def make_plan(sizes: tuple[tuple[int, int], ...], device: torch.device) -> Plan:
         kinds.repeat(rows),
         numpy.concatenate([weigh(tail + ROW, count) for count, tail in sizes]),
         numpy.concatenate([weigh(0, tail) for tail in tails]),
-        numpy.cumsum([0, *tails, *rows]),
+        numpy.cumsum([0, *tails, *rows, rows.sum()]),
     )
     return Plan(*transfer_tensors([torch.from_numpy(a) for a in arrays], device))
 
 
 def hash_on_device(memories: Sequence[torch.Tensor]) -> list[int]:
     """Returns the hash of each vector of uint8, as a signed number. It waits once."""
+    return hash_with_total(memories, wants_total=False)[0]
+
+
+def hash_with_total(
+    memories: Sequence[torch.Tensor], wants_total: bool = True
+) -> tuple[list[int], int]:
+    """Also returns the sum of all words in rows, or 0 without wants_total.
+
+    The weight of such a word is even, so the hashes miss a flip of its highest bits, such as the
+    sign of a float. They cannot change, because workers of different versions compare them.
+    """
     if not memories:
-        return []
+        return [], 0
     sizes = [
         divmod(len(m), ROW_BYTES) if m.storage_offset() % 8 == 0 else (0, len(m)) for m in memories
     ]
     plan = make_plan(tuple(sizes), memories[0].device)
     tails = [m[rows * ROW_BYTES :] for m, (rows, _) in zip(memories, sizes, strict=True)]
     terms, at = [plan.ends[:1], torch.cat(tails) * plan.tails], 0
+    totals = []
     for group in group_rows(memories, [rows for rows, _ in sizes]):
         words = group[0] if len(group) == 1 else torch.cat(group)
         places, at = slice(at, at + len(words)), at + len(words)
         weights = plan.columns.index_select(0, plan.kinds[places]).add_(plan.rows[places, None])
         terms.append(weights.mul_(words).sum(1))
-    sums = torch.cat(terms).cumsum(0).index_select(0, plan.ends).to(CPU).numpy()
-    hashes: list[int] = numpy.diff(sums).reshape(2, -1).sum(0).tolist()
-    return hashes
+        if wants_total:
+            totals.append(words.sum(1))
+    ends = plan.ends if wants_total else plan.ends[:-1]
+    sums = numpy.diff(torch.cat(terms + totals).cumsum(0).index_select(0, ends).to(CPU).numpy())
+    hashes: list[int] = sums[: 2 * len(sizes)].reshape(2, -1).sum(0).tolist()
+    return hashes, int(sums[-1]) if wants_total else 0
 
 
 def group_rows(memories: Sequence[torch.Tensor], counts: list[int]) -> list[list[torch.Tensor]]:

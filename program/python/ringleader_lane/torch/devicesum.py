@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any
 
+import numpy
 import torch
 
 from ..step.words import BLOCK
@@ -57,11 +58,11 @@ class TorchKernel:
     def __init__(self, vector: torch.Tensor, pins: tuple[Pin, Pin, Pin]) -> None:
         """pins are for the worker's floats, for its words and for the report."""
         self.device, self.blocks, self.pins = vector.device, vector.view(-1, BLOCK), pins
-        self.sums = torch.empty_like(self.blocks, dtype=torch.int32)
+        self.sums = torch.zeros_like(self.blocks, dtype=torch.int32)
         # The bits of each block's largest magnitude so far. They have its order, and NaN is larger.
         self.peak = self.sums.new_empty(len(self.blocks))
         self.left = torch.empty_like(self.peak, dtype=torch.bool)
-        self.report = wrap_memory(mmap.mmap(-1, 2 * self.peak.nbytes), torch.int32)
+        self.report = wrap_memory(mmap.mmap(-1, 3 * self.peak.nbytes), torch.int32)
         pins[2].hold(self.report)
         self.stream = open_stream(self.device)
         self.sent: torch.Tensor | None = None  # the report on the device, until it has arrived
@@ -112,9 +113,9 @@ class TorchKernel:
         vector = torch.from_numpy(to)
         if vector.data_ptr() != self.pins[0].held.data_ptr():
             self.pins[1].hold(vector)
-        reports = ((self.peak[b], self.sums[b].sum(1, dtype=torch.int32)) for b in runs)
+        reports = ((self.peak[b], *self.total_blocks(b)) for b in runs)
         self.sent = torch.cat([part for report in reports for part in report])
-        self.lengths = [2 * (blocks.stop - blocks.start) for blocks in runs]
+        self.lengths = [3 * (blocks.stop - blocks.start) for blocks in runs]
         if self.stream:
             self.stream.wait_stream(torch.cuda.current_stream())
         with torch.cuda.stream(self.stream) if self.stream else nullcontext():
@@ -124,11 +125,16 @@ class TorchKernel:
                 target.copy_(self.sums[blocks].view(-1)[: len(target)], non_blocking=is_late)
             self.report[: len(self.sent)].copy_(self.sent, non_blocking=is_late)
 
+    def total_blocks(self, blocks: slice) -> Iterator[torch.Tensor]:
+        """Yields the exact total of each block as two int32, which saves the worker a pass."""
+        for part in self.sums[blocks].split(CHUNK // 2):  # PyTorch first widens all its words
+            yield part.sum(1, dtype=torch.int64).view(torch.int32)
+
     def receive(self) -> list[tuple[Any, Any]]:
         self.await_copies()
         parts = self.report[: sum(self.lengths)].split(self.lengths)
-        reports = (part.numpy().reshape(2, -1) for part in parts)
-        return [(peak.view("float32"), totals) for peak, totals in reports]
+        reports = (numpy.split(part.numpy(), [len(part) // 3]) for part in parts)
+        return [(peak.view("float32"), totals.view("int64")) for peak, totals in reports]
 
     def await_copies(self) -> None:
         """After this, the GPU writes no word: the worker may use them."""

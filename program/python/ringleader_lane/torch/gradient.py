@@ -9,6 +9,7 @@ from contextlib import contextmanager, nullcontext, suppress
 
 import torch
 
+from ..core.offloadmessages import MeanRequest, Offloaded, UploadRequest
 from ..step.completion import Completion, Habits
 from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, OneByOne, Range, Words, lay_out
@@ -16,8 +17,10 @@ from .bulk import CPU
 from .bypass import Bypass
 from .devicesum import Pin, TorchKernel
 from .lookups import Lookups
+from .mean import make_padded, take_mean
 from .senders import DeviceSender, HostSender
 from .tensors import Tensors, dense_strides, wrap_memory
+from .uploads import Uploads
 
 
 def lay_out_dense(parameters: Tensors, tables: Collection[str]) -> dict[str, int]:
@@ -37,7 +40,10 @@ class TorchGradient(Gradient):
         self.shared = self.vector = torch.empty(0)
         self.pins = Pin(device), Pin(device), Pin(device)  # see TorchKernel
         self.blocks = self.vector  # on a GPU: the vector, and zeros up to the end of its last block
+        self.padded = self.vector  # the same, with further zeros: see make_padded
         self.kernel: TorchKernel | None = None
+        self.uploads: Uploads | None = None
+        self.has_mean = False  # take_mean has written the vector
         self.habits = Habits()
         self.completion: Completion | None = None  # of this shard, if it is a lane's last
         self.parameters: Tensors = {}  # that have a part of the vector
@@ -55,9 +61,12 @@ class TorchGradient(Gradient):
         if self.on_host:
             self.vector = self.shared
         elif len(self.vector) != size:
-            self.blocks = torch.zeros(size + -size % BLOCK, device=self.device)
+            if self.uploads:
+                self.uploads.release()
+            self.padded = make_padded(size, self.device)
+            self.blocks = self.padded[: size + -size % BLOCK]
             self.vector = self.blocks[:size]
-            self.kernel = None
+            self.kernel = self.uploads = None
 
     def open_kernel(self) -> TorchKernel:
         self.kernel = self.kernel or TorchKernel(self.blocks, self.pins)
@@ -100,9 +109,12 @@ class TorchGradient(Gradient):
 
     @contextmanager
     def add_to(self, words: Words) -> Iterator[None]:
+        if self.uploads:  # those of an abandoned pass may still be running
+            self.uploads.join()
         try:
             with super().add_to(words), self.lookups.gather(self.bypass):
                 yield
+            self.continue_uploads()
         except Exception:
             self.check_bypass()  # the program may have failed because of a decoy
             if self.kernel:
@@ -118,7 +130,7 @@ class TorchGradient(Gradient):
 
     def begin_shard(self, clear: bool) -> Tensors:
         """Gives each parameter a .grad of 0, and returns these. clear: the vector is not 0."""
-        gradients, self.completion = self.cut(), None
+        gradients, self.completion, self.has_mean = self.cut(), None, False
         if self.bypass:
             self.bypass.taken.clear()
             self.bypass.gathered.clear()
@@ -166,10 +178,31 @@ class TorchGradient(Gradient):
         self.check_bypass()
         super().drain()
 
-    def load(self) -> None:
-        """Reads what the worker has written."""
-        if not self.on_host:
+    def upload_sums(self, request: UploadRequest, board: int, files: Sequence[int]) -> Offloaded:
+        self.uploads = self.uploads or Uploads(self.open_kernel().sums.view(-1)[: len(self.vector)])
+        self.uploads.take_files(request["bucket"], board, files)
+        self.uploads.start_copies()
+        return {}
+
+    def continue_uploads(self) -> None:
+        if self.uploads:
+            self.uploads.start_copies()
+
+    def take_mean(self, request: MeanRequest, board: int, files: Sequence[int]) -> Offloaded:
+        self.upload_sums(request, board, files)
+        assert self.uploads is not None
+        self.uploads.finish()
+        answer = take_mean(request, self.open_kernel().sums, self.padded)
+        self.has_mean = True
+        return answer
+
+    def load(self, has_mean: bool = False) -> None:
+        """Reads the mean gradient that the worker has written, unless the GPU has computed it."""
+        if has_mean and not self.has_mean:
+            raise RuntimeError("the GPU no longer has the mean gradient")
+        if not (has_mean or self.on_host):
             self.vector.copy_(self.shared)
+        self.has_mean = False
 
     def store(self) -> None:
         self.shared.copy_(self.vector)

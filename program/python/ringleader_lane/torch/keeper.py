@@ -23,6 +23,7 @@ from ..state.carryover import Fork
 from ..state.keeper import Keeper, State
 from ..usercode.hidden import Survey
 from .bulk import CPU, copy_tensors, list_finite, transfer_tensors
+from .devicehash import hash_with_total
 from .fork.growth import find_grown
 from .fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from .fork.optimizers import Carrier, Source
@@ -39,6 +40,7 @@ from .tensors import (
     Tensors,
     Visit,
     hash_tensors,
+    list_memories,
     list_tensors,
     load_tensors,
     replace_tensor,
@@ -66,6 +68,7 @@ class TorchKeeper(Keeper):
         self.sparse_layers = list_declared(self.network)
         self.stored = (self.tensors.keys() - self.constants.keys()) | self.tables
         self.in_slots: set[str] = set()  # the tensors that lie in their slots
+        self.total = self.published_total = 0  # on a GPU: see hash_with_total
         self.hashes = self.hash_tensors(self.tensors)
         self.move_to_shared_memory()
         if not state.tree:
@@ -142,7 +145,11 @@ class TorchKeeper(Keeper):
     def hash_tensors(self, tensors: Tensors, visit: Visit = lambda *_: None) -> dict[str, int]:
         """Returns a hash of each tensor, and 0 for a table."""
         dense = {name: t for name, t in tensors.items() if name not in self.tables}
-        hashes = zip(dense, hash_tensors(dense.values(), self.device, visit), strict=True)
+        if self.device == CPU:
+            found = hash_tensors(dense.values(), self.device, visit)
+        else:
+            found, self.total = hash_with_total(list_memories(dense.values(), self.device))
+        hashes = zip(dense, found, strict=True)
         return {**dict.fromkeys(tensors, 0), **dict(hashes)}
 
     def list_published(self) -> Tensors:
@@ -154,6 +161,9 @@ class TorchKeeper(Keeper):
 
     def read_hashes(self) -> dict[str, int]:
         return self.hash_tensors(self.list_published())
+
+    def hash_model(self) -> int:
+        return super().hash_model() ^ (self.total != self.published_total)
 
     def move_to_shared_memory(self) -> None:
         """Moves stored tensors to their slots, unless the program has given them other memory."""
@@ -169,6 +179,7 @@ class TorchKeeper(Keeper):
         self.summed.update(settings["trained"])
         before, self.finite = self.hashes, set[int]()
         self.hashes = self.hash_tensors(self.tensors, self.note_finite)
+        self.published_total = self.total
         self.changed = [name for name in self.tensors if self.hashes[name] != before[name]]
         self.stored.update(self.changed, self.summed)
         for name in self.summed:
@@ -230,7 +241,7 @@ class TorchKeeper(Keeper):
             self.undo_modes()
         self.tensors = list_tensors(self.network)[0]
         parameters = {n: t for n, t in self.tensors.items() if n in self.summed}
-        self.recipe.gradient.load()
+        self.recipe.gradient.load(self.has_mean)
         self.recipe.arrange_gradient(parameters, self.tables)
         gradients = self.recipe.gradient.cut()
         touched = 0

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import mmap
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import torch
 
+from ..core.channel import map_memory
 from ..core.errors import NotFinite, advise_step
 from ..core.functions import Functions, Loss
 from ..core.memory import drop_writes, release_memory
@@ -16,6 +17,7 @@ from ..step.spans import Spans
 from .bulk import CPU, clone_tensors, copy_tensors, transfer_tensors
 from .devicesum import READ_ONLY, Pin
 from .model import TorchModel
+from .optimizer import Vectors
 from .tensors import cut_vector, wrap_memory
 from .watch import Watch
 
@@ -28,6 +30,7 @@ class TorchProgram(TorchModel):
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         super().__init__(functions, config, device)
         self.statistics: list[str] = []  # names of the buffers that are part of the state
+        self.vectors: Vectors | None = None  # None: the worker updates the parameters
         self.aliases = super().list_aliases()
         self.first = {name: t for name, t in self.first.items() if name not in self.parameters}
 
@@ -97,10 +100,22 @@ class TorchProgram(TorchModel):
             self.watch.protect(self.watch.held.keys() - self.statistics, read_only=self.parameters)
         self.watch.renew()
 
+    def load_vectors(self, files: Sequence[int]) -> int:
+        """Copies the parameters and the moments to the GPU, and returns their hash."""
+        self.vectors = None  # the GPU need not hold two states
+        vectors = Vectors([wrap_memory(map_memory(f, writable=False)) for f in files], self.device)
+        self.vectors, loaded = vectors, vectors.hash()
+        return loaded
+
+    def save_vectors(self, files: Sequence[int]) -> None:
+        assert self.vectors is not None
+        self.vectors.save([wrap_memory(map_memory(file, writable=True)) for file in files])
+
     def load_parameters(self) -> None:
-        """Reads what the worker has written since."""
+        """Reads what the last update has written."""
         if self.device != CPU:
-            on_device = cut_vector(self.vector.to(self.device), self.shapes)
+            vector = self.vectors.parameters if self.vectors else self.vector.to(self.device)
+            on_device = cut_vector(vector, self.shapes)
             targets = [p.data for p in self.parameters.values()]
             copy_tensors(targets, [on_device[name] for name in self.parameters])
             first = clone_tensors([on_device[name] for name in self.statistics])

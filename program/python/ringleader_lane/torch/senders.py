@@ -37,6 +37,8 @@ class SentGradient(Protocol):
 
     def complete(self, tensors: list[Range]) -> None: ...
 
+    def continue_uploads(self) -> None: ...
+
 
 class PieceSender(abc.ABC):
     """Implements completion.Sender. It collects complete gradients until they make a piece."""
@@ -115,3 +117,4 @@ class DeviceSender(PieceSender):
         assert device_sum is not None
         with kernel.join_streams():
             device_sum.send_early(ranges, self.tell)
+        self.gradient.continue_uploads()

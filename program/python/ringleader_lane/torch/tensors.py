@@ -158,8 +158,12 @@ def hash_tensors(
         return [sum(hash_tensors(split_tensor(t), device, visit)) for t in tensors]
     if device == CPU:
         return hash_on_host(tensors, visit)
-    moved = (t if t.device.type == device.type else t.to(device) for t in tensors)
-    return hash_on_device([flat_bytes(t) for t in moved])
+    return hash_on_device(list_memories(tensors, device))
+
+
+def list_memories(tensors: Iterable[torch.Tensor], device: torch.device) -> list[torch.Tensor]:
+    """Returns the bytes of strided tensors, on a device."""
+    return [flat_bytes(t if t.device.type == device.type else t.to(device)) for t in tensors]
 
 
 def can_store(t: torch.Tensor) -> bool:

@@ -1,0 +1,164 @@
+"""Calculates the steps of 2 to 64 GPUs, and writes docs/records/scaling.md. It uses no GPU.
+
+That page explains the model. TestTrafficOfAStep in program/ checks scaling-counts.json.
+"""
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+
+import page
+
+HERE = Path(__file__).parent
+COUNTS: dict[str, dict[str, float]] = json.loads((HERE / "scaling-counts.json").read_text())
+# A built-in model crosses the host as a program on the device does, and has fused kernels.
+FUSED_UPDATE = 10
+COUNTS["built-in"] = {**COUNTS["device"], "touched": FUSED_UPDATE}
+
+# Assumed bandwidths in bytes per second, and latencies in seconds.
+PCIE, HOST_MEMORY, GPU_MEMORY, NVLINK, NETWORK = 25e9, 200e9, 1500e9, 200e9, 0.95 * 100e9 / 8
+NEAR_HOP, FAR_HOP, NCCL_HOP = 15e-6, 40e-6, 10e-6
+# Measured for one core, in seconds per byte and per piece.
+SEAL, OPEN, READ, PIECE = 1.1e-9, 0.65e-9, 0.13e-9, 36e-6
+
+GPUS_PER_MACHINE = CORES_PER_GPU = 8
+PARTS = 6  # in which a backward pass hands over its gradient
+MIB = 1 << 20
+
+
+@dataclass(frozen=True)
+class Job:
+    name: str
+    way: str  # a key of COUNTS
+    size: float  # bytes of the gradient
+    kernels: float  # seconds for one shard
+
+    def count_useful(self, shards: int) -> float:
+        """Returns the seconds of a step in a plain loop."""
+        return shards * self.kernels + FUSED_UPDATE * self.size / GPU_MEMORY
+
+    def count_exposed(self, all_reduce: float, lag: int = 0) -> float:
+        """Returns how long an all-reduce outlasts the backward pass. Parts leave lag parts late."""
+        part = self.kernels * 2 / 3 / PARTS
+        return max(n * all_reduce / PARTS - max(n - 1 - lag, 0) * part for n in range(1, PARTS + 1))
+
+
+def split_gang(gpus: int) -> tuple[int, int]:
+    local = min(gpus, GPUS_PER_MACHINE)
+    return gpus // local, local
+
+
+def time_between_machines(bucket: float, gpus: int, sent: float) -> float:
+    """Returns the seconds of a bucket in the rings between machines, which send a share of it."""
+    machines, local = split_gang(gpus)
+    segment = bucket / gpus
+    piece = min(segment / 2, max(segment / 2 / CORES_PER_GPU, MIB / 8)) * sent
+    sender, receiver = PIECE + piece * SEAL, PIECE + piece * OPEN + segment / 2 * READ
+    hop = max(segment * sent * local / NETWORK, FAR_HOP + sender + receiver, 2 * sender)
+    return 2 * (machines - 1) * hop
+
+
+def time_all_reduce(job: Job, gpus: int, sent: float) -> float:
+    """Buckets pass through a pipeline, whose slowest stage sets the pace."""
+    counts, (machines, local) = COUNTS[job.way], split_gang(gpus)
+    bucket = max(4 * MIB, gpus * MIB / 2)
+    of_each = sum(counts[name] for name in ("down", "totals", "add", "copy"))
+    of_each += 0 if counts["update"] else counts["up"]
+    of_machine = local * of_each + 1 + 8 * sent * (machines - 1) / machines
+    adding = max(bucket * READ / 4, (local + 1) * bucket / HOST_MEMORY)
+    in_turn = 2 * (local - 1) * NEAR_HOP + adding + counts["copy"] * bucket * READ
+    in_turn += time_between_machines(bucket, gpus, sent)
+    return job.size * max(1 / PCIE, of_machine / HOST_MEMORY, in_turn / bucket)
+
+
+def time_step(job: Job, gpus: int, shards: int = 1, sent: float = 1) -> tuple[float, float]:
+    """Returns the seconds in which the GPU computes, and those in which it waits."""
+    counts, (machines, local) = COUNTS[job.way], split_gang(gpus)
+    is_program = job.way != "built-in"
+    touched = counts["touched"] + (FUSED_UPDATE if job.way == "program" else 0)
+    # A further shard of a program costs at most as much as a whole step that updates on the host.
+    touched += (shards - 1) * (COUNTS["host"]["touched"] if is_program else 0)
+    waits = job.count_exposed(time_all_reduce(job, gpus, sent), lag=int(is_program))
+    if counts["update"]:
+        pace = max(local / HOST_MEMORY, READ / CORES_PER_GPU)
+        waits += job.size * ((counts["mean"] + counts["update"]) * pace + counts["up"] / PCIE)
+    elif is_program:  # uploads begin in gradient hooks, so those of the last three parts are late
+        waits = max(waits, 3 / PARTS * job.size / PCIE)
+    far = FAR_HOP + 2 * PIECE
+    exponents = 2 * (local - 1) * NEAR_HOP + 2 * (machines - 1) * far
+    trailer = 2 * (gpus - machines) * NEAR_HOP + 2 * (machines - 1) * far
+    waits += exponents + trailer + 2 * max(4 * MIB, gpus * MIB / 2) / PCIE
+    return shards * job.kernels + touched * job.size / GPU_MEMORY, waits
+
+
+def share_of_nccl(job: Job, gpus: int) -> float:
+    machines, local = split_gang(gpus)
+    pace = 2 * max((1 - 1 / local) / NVLINK, (1 - 1 / machines) / NETWORK)
+    waits = job.count_exposed(job.size * pace) + 2 * machines * NCCL_HOP
+    return job.count_useful(1) / (job.count_useful(1) + waits)
+
+
+def share_busy(job: Job, gpus: int, shards: int = 1, sent: float = 1) -> float:
+    computes, waits = time_step(job, gpus, shards, sent)
+    return computes / (computes + waits)
+
+
+def format_table(head: list[str], rows: list[list[str]]) -> str:
+    return "\n".join(f"| {' | '.join(row)} |" for row in [head, ["---"] * len(head), *rows])
+
+
+LARGE, RESNET = "10⁹ parameters, 650 ms", "ResNet-50, 120 ms"
+JOBS = [
+    Job("PinnerFormer, 68 ms", "built-in", 187e6, 0.068),
+    Job("PinnerFormer, 25 ms", "built-in", 187e6, 0.025),
+    Job(f"{RESNET}, update on the host", "host", 102e6, 0.12),
+    Job(f"{RESNET}, update on the device", "device", 102e6, 0.12),
+    Job(f"{LARGE}, update on the host", "host", 4e9, 0.65),
+    Job(f"{LARGE}, update on the device", "device", 4e9, 0.65),
+    Job(f"{LARGE}, custom optimizer", "program", 4e9, 0.65),
+]
+GANGS = [(2, 1.0), (8, 1.0), (16, 1.0), (64, 1.0), (64, 0.75)]
+TRAFFIC = {
+    "down": "the GPU writes its integers",
+    "totals": "the host takes their totals",
+    "add": "the workers add them",
+    "copy": "the host copies the sum",
+    "mean": "the host computes the mean",
+    "update": "the host applies AdamW and hashes the result",
+    "up": "the GPU reads the sum or the new parameters",
+}
+
+
+def describe_counts() -> str:
+    ways = [COUNTS[way] for way in ("host", "device", "program")]
+    rows = [[text, *(f"{way[name]:g}" for way in ways)] for name, text in TRAFFIC.items()]
+    totals = (sum(way[name] for name in TRAFFIC) + 1 / GPUS_PER_MACHINE for way in ways)
+    rows.append(["**host memory in all**, with an eighth of the machine's sum"])
+    rows[-1] += [f"**{total:.1f}**" for total in totals]
+    rows.append(["GPU memory, by Ringleader's operators", *(f"{way['touched']:g}" for way in ways)])
+    return format_table(
+        ["", "`how.update: host`", "`how.update: device`", "custom optimizer"], rows
+    )
+
+
+def describe_gang(job: Job, gpus: int, sent: float) -> dict[str, str]:
+    nccl, step = share_of_nccl(job, gpus), sum(time_step(job, gpus, sent=sent))
+    return {
+        "busy": f"{100 * share_busy(job, gpus, sent=sent):.0f} ({100 * nccl:.0f})",
+        "speed": f"{job.count_useful(1) / nccl / step:.2f}",
+        "shards": str(next(n for n in range(1, 999) if share_busy(job, gpus, n, sent) >= 0.9)),
+    }
+
+
+def main() -> None:
+    file = HERE.parent.parent / "docs/records/scaling.md"
+    page.write(file, "counts", describe_counts())
+    head = ["job, and the kernels of a shard"]
+    head += [f"{gpus} GPUs" + (", `exact24`" if sent < 1 else "") for gpus, sent in GANGS]
+    for part in ("busy", "speed", "shards"):
+        rows = [[job.name, *(describe_gang(job, *gang)[part] for gang in GANGS)] for job in JOBS]
+        page.write(file, part, format_table(head, rows))
+
+
+if __name__ == "__main__":
+    main()
