@@ -134,6 +134,20 @@ func TestStartFrom(t *testing.T) {
 	}
 }
 
+// TestRepeatedAdd: a scheduler may repeat an addition, but not pass its result off for another day.
+func TestRepeatedAdd(t *testing.T) {
+	slowtest.Mark(t)
+	s := newShop(t)
+	add := []string{"data", "add", s.data(0), s.writeLog(1, ""), "--out", s.data(1)}
+	if first, again := mustRun(t, add...), mustRun(t, add...); first != again {
+		t.Errorf("%s, and then %s", first, again)
+	}
+	add[3] = s.writeLog(2, "")
+	if _, stderr, err := runProgram(t, add...); exitCode(err) != 3 || !strings.Contains(stderr, "differs from the result") {
+		t.Errorf("another day: %v, %s", err, stderr)
+	}
+}
+
 // TestHoliday: the loop goes on through a day without actions, also if it is the first one.
 func TestHoliday(t *testing.T) {
 	slowtest.Mark(t)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
@@ -44,8 +45,55 @@ func (x *export) makeShare(ctx context.Context, v *previousVectors) error {
 	}
 	x.total = x.users
 	x.report.Manifest = Manifest{Version: Version, Identity: x.id, Generation: x.id.Generation(), Users: x.users, Items: x.meta.Items}
-	return x.findMissing(ctx, files)
+	if err := x.findMissing(ctx, files); err != nil || len(x.report.Missing) == 0 {
+		return err
+	}
+	x.takeOverShares(ctx, files)
+	return nil
 }
+
+// takeOverShares handles a run that got a new checkpoint between the shares of one array. If all
+// missing shares have finished with other models, nobody else will write them, so this run does. If
+// they only belong to an abandoned array, that costs time, and gives the same files.
+func (x *export) takeOverShares(ctx context.Context, files int) {
+	others := x.listOtherModels(ctx)
+	if len(others) == 0 {
+		return
+	}
+	x.Note(fmt.Sprintf("other parts have used another checkpoint, in %s; the last part to end completes the files with its own. "+
+		"To avoid that, give all parts one checkpoint instead of a run", strings.Join(others, " and ")))
+	for k := range files {
+		has := func(generation string) bool { return x.hasObject(ctx, generation+"/"+partName(k)+sumSuffix) }
+		if slices.Contains(x.report.Missing, k%x.Shares) && !slices.ContainsFunc(others, has) {
+			return
+		}
+	}
+	x.report.Missing = nil
+}
+
+// listOtherModels returns the unfinished generations that divide the same users in the same way.
+func (x *export) listOtherModels(ctx context.Context) (generations []string) {
+	claims, _ := x.Out.List(ctx, claimPrefix) // a writer may lack this right
+	for _, claim := range claims {
+		var id Identity
+		text, err := checkpoints.ReadObject(ctx, x.Out, claim.Name, maxManifest)
+		if err != nil || json.Unmarshal(text, &id) != nil || claim.Name == x.claimName() {
+			continue
+		}
+		isAlike := id.Data == x.id.Data && id.AsOfMS == x.id.AsOfMS && id.PartUsers == x.id.PartUsers
+		if isAlike && !x.hasObject(ctx, id.Generation()+"/"+ManifestName) {
+			generations = append(generations, id.Generation())
+		}
+	}
+	return generations
+}
+
+func (x *export) hasObject(ctx context.Context, name string) bool {
+	_, err := x.Out.Stat(ctx, name)
+	return err == nil
+}
+
+const claimPrefix = "parts-"
 
 // findMissing asks for each file, because a listing may lag behind.
 func (x *export) findMissing(ctx context.Context, files int) error {
@@ -69,7 +117,7 @@ func (x *export) findMissing(ctx context.Context, files int) error {
 // their own.
 func (x *export) claimName() string {
 	common := Identity{State: x.id.State, Job: x.id.Job, Data: x.id.Data, AsOfMS: x.id.AsOfMS}
-	return "parts-" + common.Generation() + ".json"
+	return claimPrefix + common.Generation() + ".json"
 }
 
 // claimGeneration makes this run the first share, or compares it with that.

@@ -42,3 +42,22 @@ func TestShares(t *testing.T) {
 		}
 	}
 }
+
+func TestSharesOfTwoCheckpoints(t *testing.T) {
+	o := newUntrainedOptions(t, newSmallDataset(t), mem.New())
+	want := mustRun(t, o)
+	o.Out, o.Shares = mem.New(), 3
+	for share := range 2 {
+		part := o
+		if part.Share = share; share == 0 {
+			part.State++
+		}
+		if r, err := Run(t.Context(), part); err != nil || r.Current {
+			t.Fatalf("share %d: %+v, %v", share, r, err)
+		}
+	}
+	o.Share = 2
+	if r := mustRun(t, o); !r.Current || listHashes(r) != listHashes(want) {
+		t.Errorf("%+v\nwant %+v", r, want)
+	}
+}

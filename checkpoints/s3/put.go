@@ -12,6 +12,7 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -34,10 +35,26 @@ const (
 // checks the SHA-256 of an object that is sent in one request, and the CRC32C of each part of a
 // larger object.
 func (s *Store) Put(ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool) error {
-	if err := s.putObject(ctx, name, body, size, sum, ifAbsent); err != nil {
+	err := s.putObject(ctx, name, body, size, sum, ifAbsent)
+	for attempt := 1; attempt < s.attempts && isContended(err); attempt++ {
+		select {
+		case <-ctx.Done(): // the next attempt reports it
+		case <-time.After(time.Second + rand.N(time.Second/2<<min(attempt, 4))):
+		}
+		err = s.putObject(ctx, name, body, size, sum, ifAbsent)
+	}
+	if err != nil {
 		return fmt.Errorf("put %s: %w", name, wrapError(err))
 	}
 	return nil
+}
+
+// isContended tells whether a write has met another one to the same name. Amazon S3 answers 409 to
+// a conditional write then. Google Cloud Storage and Cloudflare R2 take one write a second, and
+// answer 429, which the client library retries for less than that second.
+func isContended(err error) bool {
+	status := answerOf(err).StatusCode
+	return status == http.StatusTooManyRequests || status == http.StatusConflict && !errors.Is(err, checkpoints.ErrExist)
 }
 
 func (s *Store) putObject(

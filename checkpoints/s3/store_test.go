@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -154,6 +155,26 @@ func TestBodyCut(t *testing.T) {
 	}
 }
 
+// TestContendedWrite has a server that refuses all requests of the first attempt.
+func TestContendedWrite(t *testing.T) {
+	for _, status := range []int{http.StatusConflict, http.StatusTooManyRequests} {
+		var isRefused, hasAskedAgain atomic.Bool
+		s := open(t, serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodPut {
+				hasAskedAgain.Store(isRefused.Load())
+				w.WriteHeader(http.StatusNotFound)
+			} else if !hasAskedAgain.Load() {
+				isRefused.Store(true)
+				w.WriteHeader(status)
+			}
+		})))
+		s.attempts = 2
+		if err := storetest.Put(t.Context(), s, "x", []byte("content"), true); err != nil || !isRefused.Load() {
+			t.Errorf("after %d: %v", status, err)
+		}
+	}
+}
+
 func TestConflict(t *testing.T) {
 	for there, want := range map[bool]error{true: checkpoints.ErrExist, false: checkpoints.ErrUnavailable} {
 		s := open(t, serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -169,6 +190,7 @@ func TestConflict(t *testing.T) {
 				w.Header().Set("Last-Modified", time.Unix(0, 0).UTC().Format(http.TimeFormat))
 			}
 		})))
+		s.attempts = 1
 		wantError(t, storetest.Put(t.Context(), s, "x", []byte("content"), true), want)
 	}
 }

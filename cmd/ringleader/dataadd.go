@@ -2,12 +2,17 @@ package main
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/scratch"
 )
 
 func dataAdd() *cobra.Command {
@@ -44,15 +49,20 @@ recommended before their first action.`,
 				return err
 			}
 			defer old.Close()
-			if _, err := opener.ReadDataMeta(cmd.Context(), args[0]); err != nil {
+			before, err := opener.ReadDataMeta(cmd.Context(), args[0])
+			if err != nil {
 				return err
 			}
-			meta, err := writeData(cmd, o.Out, func(folder, name string) (dataset.Meta, error) {
+			add := func(folder, name string) (dataset.Meta, error) {
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
 				o.Cache = opener.DataCache()
 				return importer.Add(cmd.Context(), old, o)
-			})
+			}
+			meta, err := writeData(cmd, o.Out, add)
+			if err != nil {
+				meta, err = confirmRepeat(cmd, o.Out, &before, add, err)
+			}
 			if err != nil {
 				return backends.WithStoreCode(err)
 			}
@@ -68,4 +78,38 @@ recommended before their first action.`,
 	f.BoolVar(&o.RoundVectors, "round-vectors", false, "from now on, round the vectors of new items to half precision, so that the data set keeps that precision")
 	addCacheFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)
+}
+
+// confirmRepeat lets a scheduler repeat a finished addition. It makes the data set again in a
+// temporary folder, and returns the refusal of the output unless that has the same one, intact.
+func confirmRepeat(
+	cmd *cobra.Command, out string, before *dataset.Meta, add func(folder, name string) (dataset.Meta, error), refusal error,
+) (dataset.Meta, error) {
+	ctx := cmd.Context()
+	there, err := opener.ReadDataMeta(ctx, out)
+	if err != nil || there.Origin != cmp.Or(before.Origin, before.Digest) {
+		return there, refusal
+	}
+	temp, err := scratch.CreateTemp("ringleader-import-")
+	if err != nil {
+		return there, errors.Join(refusal, err)
+	}
+	defer temp.Remove()
+	again, err := add(filepath.Join(temp.Path, "data"), there.Name)
+	if err != nil {
+		return there, refusal
+	}
+	if again.Digest != there.Digest || there.Growth == nil || !reflect.DeepEqual(again.Growth.Files, there.Growth.Files) {
+		return there, fmt.Errorf("%w; its data set differs from the result of this command", refusal)
+	}
+	store, err := opener.OpenStore(ctx, out)
+	if err != nil {
+		return there, err
+	}
+	defer store.Close()
+	if problems := dataset.Check(ctx, store); len(problems) > 0 {
+		return there, fmt.Errorf("%w; its data set is damaged: %w", refusal, problems[0])
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s has this data set already\n", out)
+	return there, nil
 }

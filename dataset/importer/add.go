@@ -132,13 +132,13 @@ func (a *addition) writeFolder(ctx context.Context, data *dataset.Dataset, out *
 		g.say("requests", "left out; a ranker needs an import with the option requests")
 	}
 	g.options, g.name, g.sources = a.options, a.Name, listSources(&a.Options)
-	g.evalDays, g.keepDays = a.EvalDays, a.KeepDays
+	g.evalDays, g.keepDays, g.findsStrays = a.EvalDays, a.KeepDays, true
 	g.cut = func(firstMS, lastMS int64) (int64, error) { return a.chooseCut(g, firstMS, lastMS) }
 	return g.writeFolder(ctx, out.dataDir(), func() []string { return db.decisions })
 }
 
 func (a *addition) chooseCut(g *growth, firstMS, lastMS int64) (cutMS int64, err error) {
-	cutMS = lastMS
+	cutMS = g.endMS
 	if a.Cut == "" {
 		cutMS -= int64(a.EvalDays * dayMS)
 	} else if a.Cut != CutAtEnd {
@@ -165,7 +165,7 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 		}
 		return err
 	}
-	if err := db.listNames(ctx, g); err != nil {
+	if err := db.listNames(ctx, o, g, hasRows); err != nil {
 		return err
 	}
 	if err := db.describeAlike(ctx, o, "user", "item", "type", "surface"); err != nil {

@@ -69,6 +69,9 @@ func adviseAlike(a, b string) string {
 	if strings.Contains(a, ",") != strings.Contains(b, ",") {
 		return "replace(column, ',', '')"
 	}
+	if strings.Contains(a, ".") != strings.Contains(b, ".") {
+		return `regexp_replace(column, '\.0+$', '')`
+	}
 	return "lower(column)"
 }
 

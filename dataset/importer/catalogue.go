@@ -13,16 +13,26 @@ import (
 )
 
 // chooseCut sets the data set's cut.
-func (db *database) chooseCut(o *Options, m *dataset.Meta) (err error) {
+func (db *database) chooseCut(ctx context.Context, o *Options, m *dataset.Meta) (err error) {
 	first, last := db.firstMS, db.lastMS
 	if o.Split == SplitLeaveOneOut {
 		m.CutMS, m.EvalDays = last, defaultEvalDays // planLeaveOneOut moves the cut
 		return nil
 	}
-	if m.EvalDays == 0 {
+	traffic, err := db.findTraffic(ctx, o)
+	if err != nil {
+		return err
+	}
+	if o.Cut == "" || o.Cut == CutAtEnd {
+		last = traffic.LastMS
+	}
+	if m.EvalDays == 0 && o.Cut != "" {
 		m.EvalDays = defaultEvalDays
-		if days := float64(last-first) / dayMS; o.Cut == "" && days < 4*defaultEvalDays {
-			m.EvalDays = max(math.Floor(days*24/4), 1) / 24 // whole hours
+	} else if m.EvalDays == 0 {
+		// A log that starts slowly keeps its whole length, unless the window would then take over a
+		// third of its traffic.
+		if m.EvalDays = chooseEvalDays(last - first); 3*m.EvalDays*dayMS > float64(last-traffic.FirstMS) {
+			m.EvalDays = chooseEvalDays(last - traffic.FirstMS)
 		}
 	}
 	if o.Cut == CutAtEnd {
@@ -39,7 +49,7 @@ func (db *database) chooseCut(o *Options, m *dataset.Meta) (err error) {
 		}
 	}
 	db.decide(o, "cut", "%s (%s), evaluation on %g days after it", formatTime(m.CutMS), from, m.EvalDays)
-	if m.CutMS < first || m.CutMS >= last {
+	if m.CutMS < first || m.CutMS > last || m.CutMS == last && (traffic.After == 0 || o.Cut == "") {
 		return fmt.Errorf("cut %s: want a time from the first action, %s, to before the last action, %s, so that there are actions for training and for evaluation; or %s, to train on all",
 			formatTime(m.CutMS), formatTime(first), formatTime(last), CutAtEnd)
 	}
@@ -49,6 +59,11 @@ func (db *database) chooseCut(o *Options, m *dataset.Meta) (err error) {
 // defaultEvalDays is the evaluation window of logs of at least four times this length. Shorter logs
 // have a quarter of their length.
 const defaultEvalDays = 14
+
+// chooseEvalDays returns a whole number of hours.
+func chooseEvalDays(lengthMS int64) float64 {
+	return min(max(math.Floor(float64(lengthMS)/dayMS*24/4), 1)/24, defaultEvalDays)
+}
 
 // Limits of the vocabularies.
 const (
@@ -113,6 +128,11 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 			return err
 		}
 	}
+	if o.Vectors != "" && o.SkipBad {
+		if err := db.dropItemsWithoutVector(ctx, o); err != nil {
+			return err
+		}
+	}
 	err := db.exec(ctx,
 		"CREATE TABLE types AS "+numberSQL("a", "uses SEMI JOIN items ON items.id = i"),
 		"CREATE TABLE surfaces AS "+numberSQL("s", "uses SEMI JOIN items ON items.id = i"))
@@ -132,7 +152,7 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 		return fmt.Errorf("no item has positive actions of at least %d users up to the cut %s", o.MinItemUsers, formatTime(m.CutMS))
 	}
 	if o.Cut == CutAtEnd {
-		m.CutMS = latest // later actions are on items without a positive one
+		m.CutMS = min(m.CutMS, latest) // later actions are on items without a positive one
 	}
 	if latest < m.CutMS {
 		return fmt.Errorf("cut %s: all actions after it are on items without positive actions of at least %d users before it: want a later time with the option cut, or fewer eval-days, so that the catalogue has the items of that time",

@@ -86,10 +86,11 @@ func (f *fetched) outlineObjects(ctx context.Context, store checkpoints.Store, r
 		if err == nil {
 			err = cmp.Or(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600))
 		}
-		if err != nil {
+		if err == nil {
+			f.objects[path] = remoteObject{store, o}
+		} else if mayMatch(splitPath("/"+key), splitPath(o.Name)) {
 			return err
 		}
-		f.objects[path] = remoteObject{store, o}
 	}
 	return nil
 }

@@ -72,10 +72,7 @@ func findFilesOf(source string) (out []string, err error) {
 	}
 	matches := []string{source}
 	if _, err := os.Stat(source); err != nil {
-		matches, err = expandPattern(source)
-		if wanted := strings.ContainsAny(filepath.Base(source)[:1], "._"); !wanted {
-			matches = slices.DeleteFunc(matches, isHidden)
-		}
+		matches, _, err = findMatches(source)
 		if err != nil || len(matches) == 0 {
 			return nil, fmt.Errorf("%s: no such file", source)
 		}
@@ -147,34 +144,15 @@ func findEnding(path string) string {
 	return filepath.Ext(name)
 }
 
-// isHidden tells whether Spark passes over a file or folder.
-func isHidden(path string) bool { return strings.ContainsAny(filepath.Base(path)[:1], "._") }
+// isHidden tells whether Spark passes over a file or folder. It reads a partition such as _day=1.
+func isHidden(path string) bool {
+	name := filepath.Base(path)
+	return name[0] == '.' || name[0] == '_' && !strings.Contains(name, "=")
+}
 
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
-}
-
-// expandPattern lists the files and folders that match a pattern. "**" stands for folders of any
-// depth.
-func expandPattern(pattern string) ([]string, error) {
-	before, after, deep := strings.Cut(pattern, "**")
-	if !deep {
-		return filepath.Glob(pattern)
-	}
-	roots, err := filepath.Glob(filepath.Clean(before + "."))
-	var out []string
-	for _, root := range roots {
-		err = errors.Join(err, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-			if err != nil || !entry.IsDir() {
-				return err
-			}
-			matches, err := expandPattern(escapePattern(path) + "/" + strings.TrimLeft(after, "/"))
-			out = append(out, matches...)
-			return err
-		}))
-	}
-	return out, err
 }
 
 // escapePattern returns a pattern that matches only this path.

@@ -21,13 +21,15 @@ type growth struct {
 	space   *space // of the old data set
 	say     func(what, format string, args ...any)
 
-	name     string
-	sources  []string
-	cut      func(firstMS, lastMS int64) (int64, error)
-	evalDays float64 // 0: as before
-	keepDays float64 // 0: all
+	name        string
+	sources     []string
+	cut         func(firstMS, lastMS int64) (int64, error)
+	evalDays    float64 // 0: as before
+	keepDays    float64 // 0: all
+	findsStrays bool
 
 	meta           dataset.Meta // of the new data set
+	endMS          int64        // of the last action that is no stray
 	keepMS         int64        // earlier actions are dropped
 	added, dropped int64        // actions
 }
@@ -79,7 +81,7 @@ func EndsAtCut(m *dataset.Meta) bool {
 
 // writeFolder writes the new data set. lines returns its Meta.Import, when all else is known.
 func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []string) (dataset.Meta, error) {
-	log, late, err := g.planMeta()
+	log, late, err := g.planMeta(ctx)
 	if err != nil {
 		return g.meta, err
 	}
@@ -95,7 +97,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 	extension := standin.NewExtension(&g.meta, vectors, open)
 	err = g.writeUsers(ctx, w, log.Users, extension)
 	if err == nil {
-		err = g.writeItems(ctx, w, log.Items, extension)
+		err = g.writeItems(ctx, w, dir, log.Items, extension)
 	}
 	if err == nil {
 		err = errors.Join(w.Late(late), g.options.writeTo(w))
@@ -109,7 +111,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 
 // planMeta decides on the catalogue, the vocabularies and the times of the new data set. It returns
 // the actions that come to it, and those that stay late.
-func (g *growth) planMeta() (log, late *dataset.Log, err error) {
+func (g *growth) planMeta(ctx context.Context) (log, late *dataset.Log, err error) {
 	old := g.old.Meta()
 	positive := slices.Concat(g.options.Positive, listPositive(&old))
 	catalogue, outside := g.pool.split(old.Items, g.options.leastUsers(), positive)
@@ -117,8 +119,13 @@ func (g *growth) planMeta() (log, late *dataset.Log, err error) {
 	for _, a := range catalogue.actions {
 		firstMS, lastMS = min(firstMS, a.timeMS), max(lastMS, a.timeMS)
 	}
+	if g.endMS = lastMS; g.findsStrays {
+		if g.endMS, err = g.findTrafficEnd(ctx, catalogue.actions, lastMS); err != nil {
+			return nil, nil, err
+		}
+	}
 	if g.keepMS = firstMS; g.keepDays > 0 {
-		g.keepMS = max(firstMS, lastMS-int64(g.keepDays*dayMS)+1)
+		g.keepMS = max(firstMS, g.endMS-int64(g.keepDays*dayMS)+1)
 		outside.actions = slices.DeleteFunc(outside.actions, func(a action) bool { return a.timeMS < g.keepMS })
 	}
 	log = catalogue.toLog(&old, old.Types, old.Surfaces)
@@ -211,7 +218,7 @@ func (g *growth) writeUsers(
 }
 
 // writeItems writes the catalogue, its vectors, and what the next growth needs to know about them.
-func (g *growth) writeItems(ctx context.Context, w *dataset.Writer, items []dataset.Item, extension *standin.Extension) error {
+func (g *growth) writeItems(ctx context.Context, w *dataset.Writer, dir string, items []dataset.Item, extension *standin.Extension) (err error) {
 	old, given := g.old.Meta(), false
 	for i, x := range items {
 		if err := w.Item(x.ID, x.Text, x.Interest); err != nil {
@@ -230,6 +237,11 @@ func (g *growth) writeItems(ctx context.Context, w *dataset.Writer, items []data
 			g.say("precision", "%d new vectors need single precision, which doubles the size of all; the option round-vectors rounds those within the range of half precision", n)
 		}
 		g.space.unsettled = extension.Unsettled()
+		var onDisk spool
+		defer func() { err = errors.Join(err, onDisk.close()) }()
+		if vectors, err = onDisk.copyRows(dir, vectors); err != nil {
+			return err
+		}
 	}
 	waiting := "have less than a day of actions, so that their vectors will change once more"
 	if !standin.Made(&old) {

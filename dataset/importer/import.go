@@ -55,7 +55,10 @@ func (db *database) importAll(ctx context.Context, o *Options, out *output) (dat
 	}
 	m.Durations = o.Duration != "" // stageRows sets the option for a query
 	db.options.FoundFormat = db.timeFormat
-	if err := db.chooseCut(o, &m); err != nil {
+	if err := db.unifySpellings(ctx, o, o.Positive); err != nil {
+		return m, err
+	}
+	if err := db.chooseCut(ctx, o, &m); err != nil {
 		return m, err
 	}
 	positive, err := db.choosePositives(ctx, o)

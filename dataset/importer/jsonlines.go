@@ -14,18 +14,45 @@ import (
 )
 
 // jsonFormat returns the argument format of read_json for a list of objects, for an object on each
-// line, or for objects of several lines.
-func jsonFormat(head []byte) string {
+// line, or for objects that do not keep to lines.
+func jsonFormat(head []byte, skipBad bool) string {
 	var first json.RawMessage
 	switch err := json.NewDecoder(bytes.NewReader(head)).Decode(&first); {
 	case bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")):
 		return "'array'"
-	case err == nil && bytes.Contains(first, []byte("\n")):
+	case err == nil && bytes.Contains(first, []byte("\n")) || lacksLineBreaks(head, skipBad):
 		return "'unstructured'"
 	case errors.Is(err, io.ErrUnexpectedEOF) && len(head) >= headBytes-len(byteOrderMark) && bytes.Contains(bytes.TrimSpace(head), []byte("\n")):
 		return "'unstructured'" // the first object is longer than the head
 	}
 	return "'newline_delimited'"
+}
+
+var gluedObjects = regexp.MustCompile(`\}[ \t]*\{`)
+
+// lacksLineBreaks tells whether a line has several objects, as streaming services write them. Only
+// whole lines can be skipped, so with skipBad the first line decides.
+func lacksLineBreaks(head []byte, skipBad bool) bool {
+	for line := range bytes.Lines(bytes.TrimSpace(head)) {
+		if isSeveralObjects(line) {
+			return true
+		} else if skipBad {
+			break
+		}
+	}
+	return false
+}
+
+func isSeveralObjects(line []byte) bool {
+	if !gluedObjects.Match(line) {
+		return false
+	}
+	var object map[string]json.RawMessage
+	objects := json.NewDecoder(bytes.NewReader(line))
+	if objects.Decode(&object) != nil {
+		return false
+	}
+	return objects.Decode(&object) == nil
 }
 
 // addJSONColumns adds the columns to the arguments of a call. All values are text, also those in
@@ -113,6 +140,9 @@ func (db *database) nameBadLine(ctx context.Context, files []sourceFile, err err
 		if db.inFileOrder(ctx, func() error {
 			return db.queryRows(ctx, query, []any{&n, &text}, func() error { return nil })
 		}) == nil && n > 0 {
+			if isSeveralObjects([]byte(text)) {
+				return fmt.Errorf("%s line %d has several objects: want a line break after each object, as from jq -c", f.path, n)
+			}
 			return fmt.Errorf("%s line %d is not JSON: %q: correct it, or leave such lines out with the option skip-bad", f.path, n, text[:min(len(text), 200)])
 		}
 	}

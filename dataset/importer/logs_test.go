@@ -96,7 +96,7 @@ func TestLogs(t *testing.T) {
 		{"two kinds of line ends", "log.csv", unix + strings.ReplaceAll(shopLog("d%d,%s,s%d", "unix"), "\n", "\r\n"), nil, "rows: 80 read"},
 		{"a spreadsheet", "log.csv", "PK\x03\x04\x00\x00\x08", nil, "log.csv: want a zip archive with one file"},
 		{"ids that Excel rounded", "log.csv", header + shopLog("1.23457E+1%d,%s,s%d", "unix"), nil, `have a rounded number as user, such as "1.23457E+10" in log.csv line 2`},
-		{"ids with and without a fraction", "log.csv", header + shopLog("%d,%s,s%d", "unix") + "1.0,1704067200,s1\n", nil, `users "1" and "1.0" may be the same one`},
+		{"ids with and without a fraction", "log.csv", header + shopLog("%d,%s,s%d", "unix") + "1.0,1704067200,s1\n", nil, `users such as "1.0" are read as "1"`},
 		{"ids in the two forms of Unicode", "log.csv", header + shopLog("\u00e9%d,%s,s%d", "unix") + "e\u03011,1704067200,s1\n", nil, "may be the same one (groups of such users: 1)"},
 		{"blanks around ids", "log.csv", "customer , ts, sku\n" + shopLog("c%d , %s,  s%d", "unix") + "c1,1704067200,s1\n", nil, "users: 8;"},
 		{"a list of items", "log.jsonl", shopLog(`{"customer":%d,"ts":%s,"sku":[%d,7]}`, "unix"), nil, "have a list or an object as item"},

@@ -20,7 +20,7 @@ type knownName struct {
 // listNames creates the tables users, items, types and surfaces, with the columns id, known and
 // settled. They have the ids of a growth, which are known, and those of the table actions. So new
 // ids can be compared with old ones, and texts and vectors can be joined with all items.
-func (db *database) listNames(ctx context.Context, g *growth) error {
+func (db *database) listNames(ctx context.Context, o *Options, g *growth, hasRows bool) error {
 	path := filepath.Join(db.dir, "names.jsonl")
 	f, err := os.Create(path)
 	if err != nil {
@@ -32,8 +32,15 @@ func (db *database) listNames(ctx context.Context, g *growth) error {
 	if err := errors.Join(err, w.Flush(), f.Close()); err != nil {
 		return err
 	}
-	queries := []string{`CREATE TABLE names AS FROM read_json(` + quoteText(escapePattern(path)) + `,
-		format = 'newline_delimited', hive_partitioning = false, columns = {kind: 'VARCHAR', id: 'VARCHAR', settled: 'BOOLEAN'})`}
+	err = db.exec(ctx, `CREATE TABLE names AS FROM read_json(`+quoteText(escapePattern(path))+`,
+		format = 'newline_delimited', hive_partitioning = false, columns = {kind: 'VARCHAR', id: 'VARCHAR', settled: 'BOOLEAN'})`)
+	if old := g.old.Meta(); err == nil && hasRows {
+		err = db.unifySpellings(ctx, o, append(listPositive(&old), o.Positive...))
+	}
+	if err != nil {
+		return err
+	}
+	var queries []string
 	for _, c := range [][2]string{{"user", "u"}, {"item", "i"}, {"type", "a"}, {"surface", "s"}} {
 		queries = append(queries, fmt.Sprintf(`CREATE TABLE %[1]ss AS
 			SELECT id, bool_or(known) AS known, bool_or(settled) AS settled FROM (

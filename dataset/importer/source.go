@@ -89,7 +89,7 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 				return nil, err
 			}
 		case formatJSON:
-			call.function, call.arguments = "read_json", arguments{"format": jsonFormat(f.head), "compression": quoteText(f.compression), "hive_types_autocast": "false"}
+			call.function, call.arguments = "read_json", arguments{"format": jsonFormat(f.head, skipBad), "compression": quoteText(f.compression), "hive_types_autocast": "false"}
 		}
 		f.head = nil // a folder may have thousands of files
 		i := slices.IndexFunc(calls, func(c readCall) bool {
@@ -160,6 +160,7 @@ func (db *database) loadFiles(ctx context.Context, name string, sources []string
 	if err != nil {
 		return nil, err
 	}
+	db.describeBuried(o, sources)
 	rejected, err := db.createRows(ctx, name, calls)
 	if (err != nil || rejected != nil) && hasMixedLineEnds(ctx, calls) {
 		if calls, err = db.planReads(ctx, sources, format, o.SkipBad, true); err != nil {

@@ -66,26 +66,26 @@ func (s *space) isSettled(item int) bool {
 
 // extend returns the vectors for a catalogue that begins with the items of the space, and the items
 // whose rows are still to be computed. It refuses vectors of the user that are of another space.
+// Settled rows stay in the old data set's file, and all others are in Replaced.
 func (s *space) extend(items []dataset.Item) (v dataset.Vectors, open []int32, err error) {
-	v = dataset.Vectors{Rows: len(items), Cols: s.vectors.Cols, Data: make([]float32, len(items)*s.vectors.Cols)}
+	v = dataset.Vectors{Rows: len(items), Cols: s.vectors.Cols, Data: s.vectors.Data, Half: s.vectors.Half, Replaced: map[int32][]float32{}}
+	scratch := make([]float32, v.Cols)
 	var compared, moved int
 	var example string
 	for i, x := range items {
-		row := v.Row(i)
 		switch {
 		case x.Vector != nil && len(x.Vector) != v.Cols:
 			return v, nil, fmt.Errorf("vectors: item %q has %d numbers: want %d, as in the data set", x.ID, len(x.Vector), v.Cols)
 		case s.isSettled(i):
-			copy(row, s.vectors.ReadRow(i, row))
 			if x.Vector != nil {
-				if compared++; isFar(row, x.Vector) {
+				if compared++; isFar(v.ReadRow(i, scratch), x.Vector) {
 					moved, example = moved+1, x.ID
 				}
 			}
 		case x.Vector != nil:
-			copy(row, x.Vector)
+			v.Replaced[int32(i)] = slices.Clone(x.Vector)
 		default:
-			open = append(open, int32(i))
+			open, v.Replaced[int32(i)] = append(open, int32(i)), make([]float32, v.Cols)
 		}
 	}
 	if 2*moved > compared {
@@ -99,16 +99,13 @@ func (s *space) extend(items []dataset.Item) (v dataset.Vectors, open []int32, e
 // round, it first rounds those that neither overflow nor vanish.
 func (s *space) fitHalves(v dataset.Vectors, round bool) (unfit int) {
 	rounded := make([]float32, v.Cols)
-	for i := range v.Rows {
-		if s.isSettled(i) {
-			continue
-		}
-		for c, x := range v.Row(i) {
+	for _, row := range v.Replaced {
+		for c, x := range row {
 			rounded[c] = safetensors.FromHalf(safetensors.ToHalf(x))
 		}
-		if round && !isFar(v.Row(i), rounded) {
-			copy(v.Row(i), rounded)
-		} else if !slices.Equal(v.Row(i), rounded) {
+		if round && !isFar(row, rounded) {
+			copy(row, rounded)
+		} else if !slices.Equal(row, rounded) {
 			unfit++
 		}
 	}

@@ -46,6 +46,20 @@ func (s *spool) writeRow(i int, row []float32) error {
 	return err
 }
 
+// copyRows returns the same vectors without Replaced rows. They are valid until close.
+func (s *spool) copyRows(dir string, v dataset.Vectors) (dataset.Vectors, error) {
+	err, scratch := s.open(dir, v.Rows, v.Cols), make([]float32, v.Cols)
+	for i := 0; i < v.Rows && err == nil; i++ {
+		err = s.writeRow(i, v.ReadRow(i, scratch))
+	}
+	if err != nil {
+		return v, err
+	}
+	whole, err := s.mapRows()
+	whole.Recent = v.Recent
+	return whole, err
+}
+
 // mapRows returns the matrix when all rows are written. It is valid until close.
 func (s *spool) mapRows() (v dataset.Vectors, err error) {
 	if s.written != s.rows {

@@ -3,6 +3,8 @@ package importer
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -64,6 +66,9 @@ func (db *database) stageColumns(ctx context.Context, relation string, where *op
 	return timeKind, nil
 }
 
+// unnesting matches the functions of DuckDB that make several rows of one.
+var unnesting = regexp.MustCompile(`(?i)\b(unnest|unlist|generate_subscripts|regexp_split_to_table)"?\s*\(`)
+
 // bindColumns creates a view, and sets the expressions over this view. Columns and expressions for
 // ids see all values of text files as text. Other expressions see numbers and times.
 func (db *database) bindColumns(ctx context.Context, view string, columns []*optionColumn, relation string) error {
@@ -71,6 +76,8 @@ func (db *database) bindColumns(ctx context.Context, view string, columns []*opt
 	if err != nil {
 		return err
 	}
+	// DuckDB pairs lists element by element only within one SELECT. Two would multiply them.
+	unnestsID := slices.ContainsFunc(columns, func(c *optionColumn) bool { return c.isID && unnesting.MatchString(c.text) })
 	asText := []string{"*"}
 	var later []*optionColumn
 	var expressions []string
@@ -79,10 +86,13 @@ func (db *database) bindColumns(ctx context.Context, view string, columns []*opt
 		switch {
 		case c.text == "":
 			c.expression, c.kind = c.otherwise, "VARCHAR"
-		case isColumn || c.isID || identifier.MatchString(c.text):
+		case isColumn || c.isID || identifier.MatchString(c.text) || unnestsID && unnesting.MatchString(c.text):
 			expression, kind, err := db.bindColumn(ctx, c.option, c.text, relation)
 			if err != nil {
 				return err
+			}
+			if c.option == "time" && !isColumn {
+				db.timeExpression, db.zonedLog = c.text, kind == "TIMESTAMP WITH TIME ZONE"
 			}
 			c.expression, c.kind = quoteName(fmt.Sprint(optionPrefix, c.option, i)), kind
 			asText = append(asText, expression+" AS "+c.expression)

@@ -49,7 +49,7 @@ func (db *database) loadVectors(ctx context.Context, o *Options) error {
 	}
 	var bad int64
 	var example string
-	numbers := "TRY_CAST(" + quoteName(vector.name) + " AS FLOAT[])"
+	numbers := vectorSQL(vector)
 	query := fmt.Sprintf("SELECT count(*), coalesce(min(%s), '') FROM vector_rows WHERE %s IS NULL AND %s IS NOT NULL", textSQL(quoteName(id.name), id.kind), numbers, quoteName(vector.name))
 	if err := db.queryRow(ctx, query, &bad, &example); err != nil {
 		return fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
@@ -67,6 +67,40 @@ func (db *database) loadVectors(ctx context.Context, o *Options) error {
 	return nil
 }
 
+// vectorSQL converts a column to lists of numbers. Besides JSON, it reads what NumPy, PyTorch and
+// PostgreSQL print. A text with commas is only split at them, since they may be decimal commas.
+func vectorSQL(c column) string {
+	plain := "TRY_CAST(" + quoteName(c.name) + " AS FLOAT[])"
+	if c.kind != "VARCHAR" {
+		return plain
+	}
+	inner := fmt.Sprintf(`regexp_replace(regexp_replace(%s, 'np\.float[0-9]+\(([^)]*)\)', '\1', 'g'),
+		'^\s*(array|tensor)?[\s(\[{]*|[\s\]}]*(,\s*dtype=[\w.]+)?[\s)]*$', '', 'g')`, quoteName(c.name))
+	printed := fmt.Sprintf(`TRY_CAST(CASE WHEN contains(%[1]s, ',') THEN regexp_split_to_array(%[1]s, '\s*,\s*')
+		ELSE regexp_split_to_array(%[1]s, '\s*[;|]\s*|\s+') END AS FLOAT[])`, inner)
+	// The lambdas convert each text only once.
+	return fmt.Sprintf(`coalesce(list_filter([%[1]s], v -> list_count(v) = len(v))[1],
+		list_filter([%[2]s], v -> list_count(v) = len(v) AND len(v) > 1)[1], %[1]s)`, plain, printed)
+}
+
+const itemsWithoutVector = "items WHERE id NOT IN (SELECT id FROM vectors WHERE v IS NOT NULL AND id IS NOT NULL)"
+
+// dropItemsWithoutVector leaves such items out of the catalogue. If most items lack a vector, the
+// file is more likely the wrong one, which checkVectors reports.
+func (db *database) dropItemsWithoutVector(ctx context.Context, o *Options) error {
+	if err := db.loadVectors(ctx, o); err != nil {
+		return err
+	}
+	var all, n int64
+	var example string
+	query := "SELECT (SELECT count(*) FROM items), count(*), coalesce(min(id), '') FROM " + itemsWithoutVector
+	if err := db.queryRow(ctx, query, &all, &n, &example); err != nil || n == 0 || 2*n > all {
+		return err
+	}
+	db.decide(o, "vectors", "%d of %d items have no vector, such as %q, and are left out of the catalogue", n, all, example)
+	return db.exec(ctx, "DELETE FROM "+itemsWithoutVector, "CREATE OR REPLACE TABLE items AS "+numberSQL("id", "items"))
+}
+
 func firstOf(have []column, names ...string) (column, bool) {
 	for _, name := range names {
 		if c, ok := findColumn(have, name); ok {
@@ -79,10 +113,10 @@ func firstOf(have []column, names ...string) (column, bool) {
 // checkVectors checks that each item of the catalogue has exactly one vector, and that no vector is
 // 0. The untrained model maps 0 to 0, which cannot be scaled to length 1.
 func (db *database) checkVectors(ctx context.Context) error {
-	for _, c := range []struct{ ids, problem string }{
-		{"items WHERE id NOT IN (SELECT id FROM vectors WHERE v IS NOT NULL AND id IS NOT NULL)", "no vector"},
-		{"(SELECT id FROM vectors JOIN items USING (id) GROUP BY id HAVING count(*) > 1)", "several vectors"},
-		{"vectors JOIN items USING (id) WHERE list_min(v) = 0 AND list_max(v) = 0", "a vector of zeros, which no model can use"},
+	for _, c := range []struct{ ids, problem, advice string }{
+		{itemsWithoutVector, "no vector", "add their vectors; the option skip-bad leaves out up to half of the items"},
+		{"(SELECT id FROM vectors JOIN items USING (id) GROUP BY id HAVING count(*) > 1)", "several vectors", "want one row for each item"},
+		{"vectors JOIN items USING (id) WHERE list_min(v) = 0 AND list_max(v) = 0", "a vector of zeros, which no model can use", "remove these rows, and use the option skip-bad"},
 	} {
 		var count int64
 		var example string
@@ -90,7 +124,7 @@ func (db *database) checkVectors(ctx context.Context) error {
 			return err
 		}
 		if count > 0 {
-			return fmt.Errorf("%d items have %s, such as %q", count, c.problem, example)
+			return fmt.Errorf("%d items have %s, such as %q: %s", count, c.problem, example, c.advice)
 		}
 	}
 	return nil
@@ -151,7 +185,8 @@ func unboxVector(row []float32, list []any) error {
 	for c, value := range list {
 		x, ok := value.(float32)
 		if !ok {
-			x = float32(math.NaN())
+			return errors.New("has a value that is missing or no number: want finite numbers, as in [0.5, -1]; " +
+				"NumPy shortens a long array with ..., so write vector.tolist(), or Parquet")
 		}
 		if row[c] = x; math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
 			return fmt.Errorf("holds %g: want finite numbers", x)

@@ -68,7 +68,7 @@ type openItem struct {
 }
 
 // NewExtension prepares the vectors of the open items. m describes the grown data set. v has a row
-// for each of its items, in single precision if Finish is to write them.
+// for each of its items, in single precision or in Replaced if Finish is to write it.
 func NewExtension(m *dataset.Meta, v dataset.Vectors, open []int32) *Extension {
 	e := &Extension{meta: m, vectors: v, content: v.Cols, open: make(map[int32]*openItem, len(open))}
 	if Made(m) {
@@ -132,7 +132,7 @@ func addRow(sum []float64, row []float32) {
 // candidates. words may be nil.
 func (e *Extension) Finish(items []dataset.Item, words *Words) dataset.Vectors {
 	v := e.vectors
-	v.Recent = e.writeRows(items, words, func(item int32) []float32 { return v.Row(int(item)) })
+	v.Recent = e.writeRows(items, words, func(item int32) []float32 { return v.ReadRow(int(item), nil) })
 	return v
 }
 
