@@ -77,7 +77,7 @@ func TestAddedDayKeepsTheSpelling(t *testing.T) {
 	slowtest.Mark(t)
 	const whole, floats = "%d,%d,%d,buy\n", "%d.0,%d,%d.0,buy\n"
 	for old, day := range map[string]string{whole: "%d.0,%d,%d.00,BUY\n", floats: whole} {
-		s := importShop(t, plainOptions(t, plainHeader+plainRows(old, 0, 60))) // the day has new users too
+		s := importShop(t, plainOptions(t, plainHeader+plainRows(old, 0, 60)))
 		want := s.mustAdd(t, plainHeader+plainRows(old, 60, 200), importer.AddOptions{}).Meta()
 		if got := s.mustAdd(t, plainHeader+plainRows(day, 60, 200), importer.AddOptions{}).Meta(); got.Digest != want.Digest {
 			t.Errorf("%q after %q gives another data set: %q", day, old, got.Import)
