@@ -191,8 +191,7 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 		return err
 	}
 	if o.Vectors != "" {
-		// Some settled items show whether the vectors are of the same space.
-		const sample = "SELECT id FROM items SEMI JOIN vectors USING (id) WHERE settled ORDER BY md5(id) LIMIT 64"
+		sample := fmt.Sprint("SELECT id FROM items SEMI JOIN vectors USING (id) WHERE settled ORDER BY md5(id) LIMIT ", comparedVectors)
 		unusable, err := db.readOwnVectors(ctx, day, "("+ids+") EXCEPT (SELECT id FROM items WHERE settled) UNION ("+sample+")")
 		if err := cmp.Or(err, unusable); err != nil {
 			return err

@@ -27,6 +27,9 @@ func (db *database) ownVectors(ctx context.Context, o *Options, items []item) (v
 	return v, "from a file", err
 }
 
+// comparedVectors is how many settled items show whether added vectors are of the same space.
+const comparedVectors = 64
+
 // loadVectors creates the table vectors(id, v) from the user's file, once.
 func (db *database) loadVectors(ctx context.Context, o *Options) error {
 	if db.hasVectors {
@@ -58,6 +61,12 @@ func (db *database) loadVectors(ctx context.Context, o *Options) error {
 		return fmt.Errorf("vectors: %d rows have a %s that is no list of numbers, such as that of %q: want a list such as [0.5, -1]", bad, vector.name, example)
 	}
 	query = fmt.Sprintf("CREATE TABLE vectors AS SELECT %s AS id, %s AS v FROM vector_rows", textSQL(quoteName(id.name), id.kind), numbers)
+	if db.adding { // settled items keep their vectors, so only those that are compared need memory
+		query = fmt.Sprintf(`CREATE TABLE unneeded AS SELECT id FROM items WHERE settled AND id IN (SELECT %[1]s FROM vector_rows)
+				ORDER BY md5(id) OFFSET %[3]d;
+			CREATE TABLE vectors AS SELECT id, CASE WHEN id NOT IN (FROM unneeded) THEN v END AS v
+				FROM (SELECT %[1]s AS id, %[2]s AS v FROM vector_rows)`, textSQL(quoteName(id.name), id.kind), numbers, comparedVectors)
+	}
 	if err := db.exec(ctx, query); err != nil {
 		return fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
