@@ -33,7 +33,7 @@ build: deps ## compile bin/ringleader (the default target)
 
 .PHONY: help
 help: ## list the targets
-	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 18
+	@awk -f scripts/help.awk $(MAKEFILE_LIST)
 
 .PHONY: deps
 deps: ## install missing C libraries (oneDNN, the C++ runtime), and compile the one that programs load
