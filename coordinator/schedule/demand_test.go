@@ -109,6 +109,7 @@ func (p *simPool) playDemand() (first, last int) {
 		d := p.drawDemand()
 		d.TimeLimitMs, isContested = 0, isContested || p.quotaOf(d.Queue).GetLimit() > 0 || len(p.workers) > 0
 		if id := p.submit(d, &simJob{}); p.oneIn(10) {
+			p.note("pause %s", id)
 			p.apply(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{JobId: id, Action: logpb.JobAction_JOB_ACTION_PAUSE}}})
 		} else if p.oneIn(2) {
 			p.settle()
@@ -123,7 +124,15 @@ func (p *simPool) playDemand() (first, last int) {
 	if other := CountWanted(p.now, p.v, DefaultPolicy(), WorkerKind{Device: "cuda"}); other > 0 {
 		p.violate(noneStaysIdle, "jobs for CPUs want %d GPUs", other)
 	}
-	for _, more := range []int{1, 4} { // some jobs can only use several at once
+	batches := []int{1, 4} // some jobs can only use several at once
+	for j := range p.s.View().Jobs() {
+		// A job keeps its place at a queue's limit only in a cluster that is large enough for it.
+		// The demand keeps that place too, so it leaves out a worker that would jump the queue.
+		if j.State == logpb.JobState_JOB_STATE_QUEUED && p.quotaOf(j.Demand.Queue).GetLimit() >= j.Demand.MinWorkers && !p.fits(j) {
+			batches = []int{5}
+		}
+	}
+	for _, more := range batches {
 		for range more {
 			p.borrowWorker(0)
 		}

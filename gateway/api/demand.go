@@ -31,7 +31,7 @@ func (q DemandQuery) Request() (*rpcpb.GetDemandRequest, error) {
 	case !deviceName.MatchString(q.Device):
 		return nil, &ValueError{Field: "device", Value: q.Device, Allowed: "cpu or cuda"}
 	case err != nil:
-		return nil, &ValueError{Field: "label", Value: strings.Join(q.Labels, " "), Allowed: "labels as for a worker; it " + err.Error()}
+		return nil, &ValueError{Field: "label", Value: strings.Join(q.Labels, " "), Allowed: "NAME=VALUE as in a worker's --label, with each name once"}
 	case !utf8.ValidString(q.Class):
 		return nil, &ValueError{Field: "class", Value: q.Class, Allowed: "a numerics class, as `worker list` shows it"}
 	}

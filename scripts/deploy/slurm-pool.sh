@@ -68,5 +68,12 @@ want_pool 0 "after the job"
 ringleader local "${job[@]}" --dir pool/undisturbed --workers 1 >/dev/null 2>&1
 digest=$(ringleader checkpoint digest pooled)
 [ "$digest" = "$(ringleader checkpoint digest pool/undisturbed)" ] || die "the pool's job has other weights than an undisturbed one"
+
+# A worker of a GPU pool gets one GPU, and returns it if the rest of its gang never comes.
+ringleader job submit "${job[@]}" --set how.device=cuda --set how.workers.min=2
+RINGLEADER_DEVICE=cuda RINGLEADER_POOL_MAX=1 want_pool 1 "for a job on GPUs"
+until_is cuda:0 ringleader worker list
+until_is gpu squeue --noheader --name ringleader-pool-slurm --Format tres-per-task
+until_is '^0$' count_pool
 kill $coordinator
 echo "the pool lost all workers at step $stored, ended with the undisturbed digest $digest, and is empty"
