@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -180,6 +182,10 @@ func (p *simPool) playDismissals() {
 			p.killWorker(p.workers[p.IntN(len(p.workers))], 3*time.Second)
 		} else if id := fmt.Sprintf("j%02d", len(p.jobs)-1); p.oneIn(8) && !state.Ended(p.s.View().Job(id)) {
 			p.cancel(id)
+		} else if j := p.s.View().GangOf(all[p.IntN(len(all))]); j != nil && p.oneIn(4) && p.v.Steps[j.Id].Generation == state.Current(j).Number {
+			d := proto.CloneOf(j.Demand)
+			d.MaxWorkers = d.MinWorkers // members leave with their state
+			p.apply(&logpb.Command{Command: &logpb.Command_JobChanged{JobChanged: &logpb.JobChanged{JobId: j.Id, Spec: []byte("{}"), Demand: d, Changes: j.Changes}}})
 		}
 		p.tick(false)
 	}
