@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -183,9 +181,7 @@ func (p *simPool) playDismissals() {
 		} else if id := fmt.Sprintf("j%02d", len(p.jobs)-1); p.oneIn(8) && !state.Ended(p.s.View().Job(id)) {
 			p.cancel(id)
 		} else if j := p.s.View().GangOf(all[p.IntN(len(all))]); j != nil && p.oneIn(4) && p.v.Steps[j.Id].Generation == state.Current(j).Number {
-			d := proto.CloneOf(j.Demand)
-			d.MaxWorkers = d.MinWorkers // members leave with their state
-			p.apply(&logpb.Command{Command: &logpb.Command_JobChanged{JobChanged: &logpb.JobChanged{JobId: j.Id, Spec: []byte("{}"), Demand: d, Changes: j.Changes}}})
+			p.shrinkJob(j)
 		}
 		p.tick(false)
 	}
@@ -198,6 +194,17 @@ func (p *simPool) playDismissals() {
 	if all, _ := p.listBorrowed(); len(all)+p.countWanted() > 0 {
 		p.violate(idleLeave, "all jobs have ended, and the pool has %v", all)
 	}
+}
+
+// shrinkJob lowers how.workers.max, so that members leave with their state.
+func (p *simPool) shrinkJob(j *logpb.Job) {
+	d := j.Demand
+	d = &logpb.Demand{
+		Device: d.Device, Shards: d.Shards, MinWorkers: d.MinWorkers, MaxWorkers: d.MinWorkers, Priority: d.Priority,
+		Queue: d.Queue, Where: d.Where, Pausable: d.Pausable, Program: d.Program, Mixed: d.Mixed, Builds: d.Builds,
+		TimeLimitMs: d.TimeLimitMs, MaxRestarts: d.MaxRestarts, KeepCheckpoints: d.KeepCheckpoints, Admission: d.Admission,
+	}
+	p.apply(&logpb.Command{Command: &logpb.Command_JobChanged{JobChanged: &logpb.JobChanged{JobId: j.Id, Spec: []byte("{}"), Demand: d, Changes: j.Changes}}})
 }
 
 // playSlowArrivals has a job that needs three workers of the pool.
