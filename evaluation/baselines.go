@@ -34,11 +34,14 @@ const (
 // tifu_knn reads earlier actions of held-out users as well, to choose its setting.
 func newBaselines(ctx context.Context, o *Options, p *population, related *scoring.Related) (map[string]sparseScores, error) {
 	t := collectTraining(o.Data, p.meta.CutMS)
-	tie := scaleCounts(t.countSince(28), tieScale)
 	tifu, err := newTIFUKNN(ctx, o, p, t)
 	if err != nil {
 		return nil, err
 	}
+	if o.CountAllUsers {
+		t = collectUsers(o, p.meta.CutMS)
+	}
+	tie := scaleCounts(t.countSince(28), tieScale)
 	return map[string]sparseScores{
 		"popular":          {common: t.countSince(math.Inf(1))},
 		"popular_28d":      {common: t.countSince(28)},
@@ -58,20 +61,31 @@ func newBaselines(ctx context.Context, o *Options, p *population, related *scori
 type training struct {
 	meta  dataset.Meta
 	all   *dataset.Dataset // of which the users are a sample; nil: they are all
+	first int              // the first counted user of all
 	endMS int64
 	items [][]int32 // by user, oldest first
 	times [][]int64
 }
 
 func collectTraining(d *dataset.Dataset, endMS int64) *training {
-	t := &training{meta: d.Meta(), endMS: endMS}
+	return collectUsers(&Options{Data: d}, endMS)
+}
+
+// firstCounted returns the first user of a data set whom the baselines count.
+func (o *Options) firstCounted(d *dataset.Dataset) int {
+	if o.CountAllUsers {
+		return 0
+	}
+	return d.Meta().HeldoutUsers
+}
+
+func collectUsers(o *Options, endMS int64) *training {
+	d := o.Data
+	t := &training{meta: d.Meta(), first: o.firstCounted(d.Whole()), endMS: endMS}
 	if d.Whole() != d {
 		t.all = d.Whole()
 	}
-	for u := range d.Users() {
-		if d.Heldout(u) {
-			continue
-		}
+	for u := o.firstCounted(d); u < d.Users(); u++ {
 		q := d.User(u)
 		if items, times := listPositives(&q, t.meta.Positive, 0, q.Past(endMS+1)); len(items) > 0 {
 			t.items, t.times = append(t.items, items), append(t.times, times)
@@ -96,7 +110,7 @@ func (t *training) countSince(days float64) []float64 {
 		}
 		return n
 	}
-	for u := t.all.Meta().HeldoutUsers; u < t.all.Users(); u++ {
+	for u := t.first; u < t.all.Users(); u++ {
 		q := t.all.User(u)
 		count(listPositives(&q, t.meta.Positive, 0, q.Past(t.endMS+1)))
 	}

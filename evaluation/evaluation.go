@@ -50,7 +50,8 @@
 //
 // # Score
 //
-// The model's score is the product of the two towers plus the terms of package scoring. The terms
+// Options.Learned is fitted before the cut, and knows nothing of the evaluation window. Without it,
+// the model's score is the product of the two towers plus the terms of package scoring. The terms
 // have one set of weights for all items and one for new items. Each set has the best recall on its
 // own targets, on days that the towers were not trained on: towers that know the days make trends
 // look useless. For a model that was trained up to the cut, these are the days of the evaluation
@@ -103,6 +104,16 @@ type Options struct {
 	CoverageUsers int
 	// TowersOnly leaves out the terms of package scoring.
 	TowersOnly bool
+	// Learned is the model's score as of the cut, for the protocol Window. The terms then only make
+	// rows to compare with. nil: the model ranks with the terms.
+	Learned *scoring.Learned
+	// CountAllUsers lets the baselines of popularity and of similar items count the held-out users'
+	// actions up to the cut too, as the learned score does. It needs the protocol Window.
+	CountAllUsers bool
+	// SeenUntilMS is TrainedUntilMS for the notes about leaks alone. OtherImport says that the model
+	// was trained on a data set with a split of its own.
+	SeenUntilMS int64
+	OtherImport bool
 	// Terms are the weights that are stored with the model. nil: they are chosen.
 	Terms *scoring.Terms
 	// TermsUntilMS is the end of the days on which Terms were chosen, or 0.
@@ -151,51 +162,25 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 			return nil, err
 		}
 	}
-	towers := newRanking(len(p.members))
-	p.beginStage(&o, "model")
-	model, err := e.rankMembers(ctx, p, o.Threads, towers)
+	model, parts, err := e.rankModel(ctx, &o, p)
 	if err != nil {
 		return nil, err
 	}
 	r := newReport(&o)
-	r.Notes, r.Result = e.Notes, p.summarizeRanking(model)
-	if o.Protocol == Window && o.TrainedUntilMS > p.meta.CutMS {
-		r.Notes = append(r.Notes, "the model was trained on actions after the cut, so its figures are too high")
+	r.Notes, r.Result, r.Terms = e.Notes, p.summarizeRanking(model), e.terms
+	if o.Learned != nil {
+		r.Score, r.Notes = &o.Learned.Summary, append(r.Notes, o.Learned.Notes...)
 	}
-	knowsTargets := func(m member) bool { return m.endMS < o.TermsUntilMS }
-	if e.terms != nil && o.TermsUntilMS != 0 && slices.ContainsFunc(p.members, knowsTargets) {
-		r.Notes = append(r.Notes, "the stored terms were chosen on days of evaluated targets, also with the evaluated users, "+
-			"so the model's figures may be too high; --terms-before-cut leaves them out")
-	}
+	r.noteLeaks(&o, p)
 	if tied := p.countTiedTargets(); o.Protocol != Window && tied > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf(tiedTargets, tied, p.evaluated))
 	}
-	if e.terms != nil {
-		r.Terms = e.terms
-		r.Protocol += withTerms + e.chosenOn
-	}
 	if !o.SkipBaselines {
-		if r.Baselines, err = evaluateBaselines(ctx, &o, p, model); err != nil {
+		if err := r.addBaselines(ctx, &o, p, model, parts); err != nil {
 			return nil, err
 		}
-		if e.terms != nil {
-			r.Baselines[towersName] = p.compareRanking(towers, model)
-			r.Protocol += towersAlone
-			terms, err := rankWithTermsAlone(ctx, o, p)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", termsName, err)
-			}
-			if terms != nil {
-				r.Baselines[termsName] = p.compareRanking(terms, model)
-				r.Protocol += termsAlone
-			}
-		}
-		if p.items > scoring.MostRelated {
-			const note = "the baseline ease_decayed_90d knows only the %d most popular of the %d items"
-			r.Notes = append(r.Notes, fmt.Sprintf(note, scoring.MostRelated, p.items))
-		}
-		r.Notes = append(r.Notes, collectTraining(o.Data, p.meta.CutMS).noteSample()...)
 	}
+	r.Protocol += r.describeScore(e.chosenOn)
 	if err := r.addStaleness(ctx, &o, p, e, model); err != nil {
 		return nil, err
 	}
@@ -280,6 +265,9 @@ func (o *Options) setDefaults() error {
 		return fmt.Errorf("staleness %q with protocol %s: want only once, because there is one target",
 			o.Staleness, o.Protocol)
 	}
+	if o.Protocol != Window && o.CountAllUsers {
+		return fmt.Errorf("count all users with protocol %s: want %s, because the baselines would count the targets", o.Protocol, Window)
+	}
 	for _, s := range o.Staleness {
 		if err := s.check(); err != nil {
 			return err
@@ -296,7 +284,7 @@ func (o *Options) setDefaults() error {
 
 // evaluateBaselines evaluates the baselines, and compares them with the model unless model is nil.
 func evaluateBaselines(ctx context.Context, o *Options, p *population, model *ranking) (map[string]Result, error) {
-	related, err := scoring.FitRelated(o.Data, p.meta.CutMS)
+	related, err := scoring.FitRelatedFrom(o.Data, o.firstCounted(o.Data), p.meta.CutMS)
 	if err != nil {
 		return nil, err
 	}

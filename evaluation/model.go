@@ -26,7 +26,11 @@ type embedder struct {
 	// alone.
 	terms     *scoring.Terms
 	catalogue *scoring.Catalogue
-	chosenOn  string // where the terms come from, for the report
+	chosenOn  string           // where the terms come from, for the report
+	learned   *scoring.Learned // see useLearned
+	// the population that was searched last, and its embeddings
+	embedded *population
+	users    []float32
 }
 
 // openEmbedder loads the model and embeds the catalogue as of a time; 0 is the cut. The embedder
@@ -80,6 +84,9 @@ func (e *embedder) embedPopulation(ctx context.Context, p *population) (all []fl
 // rankMembers ranks the catalogue with the model's score. If the score has terms and towers is not
 // nil, towers gets the outcomes without the terms. The towers' scores are computed once for both.
 func (e *embedder) rankMembers(ctx context.Context, p *population, threads int, towers *ranking) (*ranking, error) {
+	if e.learned != nil {
+		return e.rankLearned(ctx, p, threads)
+	}
 	s, err := e.searchFor(ctx, p, e.catalogue, nil, entropyAt)
 	if err != nil {
 		return nil, err

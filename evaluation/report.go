@@ -86,7 +86,9 @@ type Report struct {
 	MinHistory int      `json:"min_history"`
 	Items      int      `json:"items"`
 	Result
-	// terms of the model's score, as chosen on all users; nil if the towers score alone
+	// the learned score with which the model ranks; nil if it ranks with the terms or the towers
+	Score *scoring.Summary `json:"score,omitempty"`
+	// terms of the model's score, or with Score of the row towers_with_terms; nil without terms
 	Terms *scoring.Terms `json:"terms,omitempty"`
 	// nil if no positive is left out, or if the data set does not keep its late actions
 	Late *LateItems `json:"late_items,omitempty"`
@@ -115,6 +117,10 @@ const (
 	withModel   = "are stored with the model."
 	towersAlone = " The row " + towersName + " is without these terms."
 	termsAlone  = " The row " + termsName + " has only the terms, with weights that were chosen without the towers."
+
+	withLearned  = " The model's score is learned from the actions up to the cut: a network weighs counts, and the towers have the weight %g (%g for new items)."
+	learnedParts = " The rows " + countsName + " and " + towersName + " have one of these two parts."
+	termsInstead = " The row " + withTermsName + " has the score of --score terms; its weights "
 
 	tiedTargets = "%d of %d users have other actions at the same time as their target. The order of the item ids decides which of them is " +
 		"the target, and the others are not in the history; `ringleader data import --split leave-one-out` keeps the order of the file"

@@ -17,18 +17,25 @@ type shortlists struct {
 	count  int                 // of the places that matter
 	trend  float64             // the lowest weight
 	kept   []scoring.Shortlist // by member; see keepLists
+	// With a learned score, the lists have whole scores: for all items, or for new ones.
+	learned *scoring.Learned
+	newOnly bool
 }
 
 // searchFor embeds the members. The result is valid until the next call. c and only are those of
 // scoring.SearchOptions; only must be the same in all calls.
 func (e *embedder) searchFor(ctx context.Context, p *population, c *scoring.Catalogue, only func(int32) bool, count int) (*shortlists, error) {
-	users, err := e.embedPopulation(ctx, p)
+	var err error
+	if e.embedded != p {
+		e.embedded = p
+		e.users, err = e.embedPopulation(ctx, p)
+	}
 	if err == nil && (e.search == nil || e.searched != c) {
 		e.closeSearch()
 		e.searched = c
-		e.search, err = e.openSearch(ctx, scoring.SearchOptions{Device: e.dev, Embeddings: e.items, Dim: e.Dim, Catalogue: c, Only: only})
+		e.search, err = e.openSearch(ctx, scoring.SearchOptions{Device: e.dev, Embeddings: e.items, Dim: e.Dim, Catalogue: c, Only: only, Learned: e.learned})
 	}
-	return &shortlists{search: e.search, users: users, dim: e.Dim, count: count}, err
+	return &shortlists{search: e.search, users: e.users, dim: e.Dim, count: count, learned: e.learned}, err
 }
 
 // openSearch uses the CPU if there is no device, or if it has no room beside a training. The
@@ -74,6 +81,10 @@ func (s *shortlists) open(p *population) (blockScorer, error) {
 			k := first + j
 			own := slices.Concat(p.readActions(k).Item, p.members[k].targets)
 			queries[j] = scoring.Query{User: s.users[k*s.dim:][:s.dim], Count: s.count, Own: own, Trend: s.trend}
+			if q := &queries[j]; s.learned != nil {
+				q.Profile = s.learned.Profile(p.readActions(k), s.newOnly)
+				q.User = q.Profile.Widen(q.User)
+			}
 		}
 		return searcher.Find(queries)
 	}

@@ -144,7 +144,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 	if p.model != "" {
 		next.model = &modelSource{
 			opener: e.opener, flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
-			serving: e.current != nil, embeddings: o.Embeddings,
+			serving: e.current != nil, embeddings: o.Embeddings, score: o.Score,
 		}
 		if first, err = next.model.readNewest(ctx); err != nil {
 			return nil, next.model.nameFlag(err)
@@ -199,8 +199,12 @@ func (e *editions) checkData(next *edition) error {
 func (e *editions) addModel(ctx context.Context, next *edition, first *backends.Checkpoint) (err error) {
 	s := next.model
 	s.data, s.sample, s.asOfMS = next.Data, next.data.sample, next.AsOfMS
+	s.scores = newScoreSource(e.opener, s.sample, s.asOfMS)
+	if !s.towersOnly {
+		next.data.noteLaterFit(e.warn)
+	}
 	if !s.towersOnly && e.current == nil && s.embeddings == "" {
-		fmt.Fprintln(e.warn, "ringleader: choosing the terms of the score, which takes some seconds (--towers-only leaves them out)")
+		fmt.Fprintln(e.warn, "ringleader: fitting the score, which takes some seconds (--towers-only ranks without it)")
 	}
 	if next.Model, err = s.loadModel(ctx, first); err != nil {
 		return s.nameFlag(err)

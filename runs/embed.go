@@ -109,7 +109,8 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 		Program: o.Program, Now: time.Now, Note: show.Note, Progress: showEmbedded(show),
 	}
 	if !o.TowersOnly {
-		if err := addTerms(ctx, opener, f, opened.sample, &options, warn); err != nil {
+		opened.noteLaterFit(warn)
+		if err := addScores(ctx, opener, f, opened.sample, &options, warn); err != nil {
 			return nil, err
 		}
 	}
@@ -130,6 +131,9 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 	if err != nil {
 		return nil, backends.WithStoreCode(err)
 	}
+	if report.Score != nil {
+		printNotes(warn, report.Score.Notes...)
+	}
 	return report, nil
 }
 
@@ -148,16 +152,27 @@ func loadEmbeddingModel(ctx context.Context, opener backends.Opener, checkpointU
 	return c, nil
 }
 
-// addTerms adds the terms of the score, and what they know about items.
-func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer) (err error) {
-	o.Terms, err = f.chooseTerms(ctx, opener, evaluation.Options{
-		Data: sample, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads, Progress: showStages(ctx),
-	}, warn)
+// addScores adds the learned score, and the terms with what they know about items.
+func addScores(ctx context.Context, opener backends.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer) error {
+	stored, err := readTerms(ctx, opener, f.Checkpoint)
+	if err != nil {
+		return err
+	}
+	towers := evaluation.Options{Data: sample, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads, Progress: showStages(ctx)}
+	if m := sample.Meta(); !m.HasLeaveOneOut() {
+		o.FitScore = func(ctx context.Context) (*scoring.Learned, error) {
+			return newScoreSource(opener, sample, o.AsOfMS).fitScore(ctx, f, towers)
+		}
+		if stored.Terms != nil {
+			printNotes(warn, storedTermsWin)
+		}
+	}
+	o.Terms, err = f.chooseTerms(ctx, opener, towers, warn)
 	if err != nil {
 		return err
 	}
 	if o.Terms == nil {
-		o.Note("too few held-out users to choose the terms of the score: only the vectors are written" + wantUsersForTerms)
+		o.Note("too few held-out users to choose the terms of the score: terms.safetensors is not written" + wantUsersForTerms)
 		return nil
 	}
 	catalogue, err := scoring.NewCatalogue(sample, o.AsOfMS)

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,10 +21,15 @@ type EvaluateOptions struct {
 	// TermsBeforeCut chooses the terms on the window before the cut, which the towers have seen.
 	TermsBeforeCut bool
 	Device         backends.DeviceOptions // the zero value is the CPU
+	Score          Score
+	CountAllUsers  bool // see evaluation.Options
 }
 
 // Evaluate evaluates a checkpoint that was loaded with its job. Notes go to warn.
 func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, o EvaluateOptions, warn io.Writer) (_ *evaluation.Report, err error) {
+	if err := o.Score.check(); err != nil {
+		return nil, err
+	}
 	data, closeData, err := opener.OpenData(ctx, o.Data)
 	if err != nil {
 		return nil, err
@@ -63,11 +69,10 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 	}
 	defer closeProgram()
 	options := evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
-		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines, Progress: showStages(ctx)}
-	if !o.TermsBeforeCut {
-		if err := f.addStoredTerms(ctx, opener, &options, warn); err != nil {
-			return nil, err
-		}
+		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines, Progress: showStages(ctx),
+		CountAllUsers: o.CountAllUsers, SeenUntilMS: f.trainedUntilMS, OtherImport: f.otherImport}
+	if err := o.addScore(ctx, opener, f, &options, warn); err != nil {
+		return nil, err
 	}
 	report, err := evaluation.Run(ctx, options)
 	if err != nil || report.Targets != evaluation.Window {
@@ -76,6 +81,24 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 	late, err := evaluateLate(ctx, opener, c, options, sample.Meta().HeldoutUsers < data.Meta().HeldoutUsers)
 	report.AddLate(late)
 	return report, err
+}
+
+// addScore gives an evaluation the stored terms and the learned score, as far as the flags want.
+func (o *EvaluateOptions) addScore(ctx context.Context, opener backends.Opener, f *fitted, options *evaluation.Options, warn io.Writer) error {
+	score, m := o.Score, options.Data.Meta()
+	if o.TermsBeforeCut {
+		score = cmp.Or(score, TermsScore)
+	} else if err := f.addStoredTerms(ctx, opener, options, warn); err != nil {
+		return err
+	}
+	if o.TowersOnly {
+		return nil
+	}
+	isLearned, err := score.isLearned(options.Terms, !m.HasLeaveOneOut() && cmp.Or(o.Protocol, evaluation.Window) == evaluation.Window, warn)
+	if isLearned && m.CutMS < m.LastMS && m.HeldoutUsers > 0 { // otherwise Run finds nobody to evaluate
+		options.Learned, err = newScoreSource(opener, options.Data, m.CutMS).fitScore(ctx, f, *options)
+	}
+	return err
 }
 
 // evaluateLate describes the items that came after the cut of o.Data, or returns nil if no held-out

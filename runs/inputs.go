@@ -20,6 +20,7 @@ type fitted struct {
 	// The training has seen no later action. It is the cut of the data set if the checkpoint does
 	// not tell.
 	trainedUntilMS int64
+	otherImport    bool // the model was trained on a data set with another split
 }
 
 // fitToData compares a data set with what the model of a checkpoint has read. It maps action types
@@ -29,7 +30,7 @@ func fitToData(
 	ctx context.Context, opener backends.Opener, c *backends.Checkpoint, data *dataset.Dataset, warn io.Writer,
 ) (*fitted, error) {
 	what, m := c.Job.What, data.Meta()
-	f := &fitted{c, c.State.Params, m.CutMS}
+	f := &fitted{Checkpoint: c, params: c.State.Params, trainedUntilMS: m.CutMS}
 	if m.IsData(what.DataDigest) {
 		return f, nil
 	}
@@ -47,12 +48,11 @@ func fitToData(
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("data set %s: %w", m.Name, err))
 	}
-	if !what.HasProgram() && now.Origin != what.DataDigest && (was == nil || was.Origin != now.Origin) {
+	f.otherImport = now.Origin != what.DataDigest && (was == nil || was.Origin != now.Origin)
+	if !what.HasProgram() && f.otherImport {
 		notes = slices.Insert(notes, 0, fmt.Sprintf("the checkpoint was trained on data set %s, this is %s", what.DataDigest, m.Digest))
 	}
-	for _, note := range notes {
-		fmt.Fprintln(warn, "ringleader: note:", note)
-	}
+	printNotes(warn, notes...)
 	return f, nil
 }
 

@@ -42,6 +42,7 @@ type ServeOptions struct {
 	Reload     time.Duration // between two looks for other data and checkpoints; 0: never
 	Device     backends.DeviceOptions
 	Placement  string // part of the network that runs on the CPU beside a GPU, see model.Placement
+	Score      Score
 
 	url string // of the server
 }
@@ -49,6 +50,9 @@ type ServeOptions struct {
 // Serve answers requests for recommendations until ctx ends. ready is called with the URL of the
 // server when the model is loaded.
 func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slog.Logger, ready func(url string), warn io.Writer) (err error) {
+	if err := o.Score.check(); err != nil {
+		return err
+	}
 	l, password, err := openServer(&o)
 	if err != nil {
 		return err

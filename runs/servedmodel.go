@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -26,6 +27,8 @@ type modelSource struct {
 	runURL     string
 	ranker     bool // the run trains a ranking model
 	towersOnly bool
+	score      Score
+	scores     *scoreSource
 	serving    bool             // the server answers requests already
 	data       *dataset.Dataset // of the server
 	sample     *dataset.Dataset // users on which the terms of the score are chosen
@@ -142,13 +145,7 @@ func (s *modelSource) loadModel(ctx context.Context, c *backends.Checkpoint) (*s
 		m.OpenTowers = backends.TowersOfState(s.program, c.State)
 	}
 	if s.served == nil || m.State != s.served.State {
-		if err := s.readEmbeddings(ctx, m); err != nil {
-			if err = fmt.Errorf("--embeddings %s: %w", s.embeddings, err); s.served == nil && !s.serving {
-				return nil, backends.WithStoreCode(err)
-			}
-			fmt.Fprintf(s.warn, "ringleader: note: the server computes the items and the terms itself: %v\n", err)
-		}
-		if err := s.chooseTerms(ctx, f, m, warn); err != nil {
+		if err := s.addScore(ctx, f, m, warn); err != nil {
 			return nil, err
 		}
 	}
@@ -156,8 +153,58 @@ func (s *modelSource) loadModel(ctx context.Context, c *backends.Checkpoint) (*s
 	return m, nil
 }
 
-// readEmbeddings gives a model the items and the terms that Embed has written for it.
-func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model) error {
+// scoreChoice says with what a model ranks.
+type scoreChoice struct {
+	towersOnly, isLearned bool
+	stored                *scoring.Terms // may be nil
+}
+
+func (s *modelSource) chooseScore(ctx context.Context, f *fitted) (scoreChoice, error) {
+	if s.towersOnly || s.ranker {
+		return scoreChoice{towersOnly: true}, nil
+	}
+	stored, err := readTerms(ctx, s.opener, f.Checkpoint)
+	if err != nil {
+		return scoreChoice{}, err
+	}
+	m := s.data.Meta()
+	isLearned, err := s.score.isLearned(stored.Terms, !m.HasLeaveOneOut(), s.warn)
+	return scoreChoice{isLearned: isLearned, stored: stored.Terms}, err
+}
+
+// addScore reads the score of a model, or fits it as evaluate does. For a newer model, it uses one
+// thread, because the server answers requests at the same time.
+func (s *modelSource) addScore(ctx context.Context, f *fitted, m *server.Model, warn io.Writer) error {
+	choice, err := s.chooseScore(ctx, f)
+	if err != nil {
+		return err
+	}
+	o, isFirst := evaluation.Options{Data: s.sample, Device: s.device, OpenTowers: m.OpenTowers}, s.served == nil && !s.serving
+	if !isFirst {
+		o.Threads = 1
+	}
+	if err := s.readEmbeddings(ctx, m, choice); err != nil {
+		if err = fmt.Errorf("--embeddings %s: %w", s.embeddings, err); isFirst {
+			return backends.WithStoreCode(err)
+		}
+		fmt.Fprintf(s.warn, "ringleader: note: the server computes the items and the score itself: %v\n", err)
+	}
+	switch {
+	case choice.towersOnly || m.Terms != nil || m.Learned != nil:
+	case choice.isLearned:
+		m.Learned, err = s.scores.fitScore(ctx, f, o)
+	default:
+		err = s.chooseTerms(ctx, f, m, o, warn)
+	}
+	if err == nil && m.Learned != nil {
+		printNotes(warn, m.Learned.Notes...)
+	}
+	return err
+}
+
+// readEmbeddings gives a model the items that Embed has written for it, and the chosen score if the
+// files have it.
+func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model, choice scoreChoice) error {
 	if s.embeddings == "" {
 		return nil
 	}
@@ -175,14 +222,23 @@ func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model) error
 	if err != nil {
 		return err
 	}
-	if g.Terms != nil && !s.towersOnly {
-		if m.Scoring, err = g.ReadCatalogue(ctx, store, &data); err != nil {
-			return err
+	switch {
+	case choice.isLearned && g.Score != nil:
+		m.Learned, err = g.ReadScore(ctx, store, &data)
+	case choice.isLearned:
+		printNotes(s.warn, "the files of --embeddings have no learned score, so the server fits it; run embed again to start sooner")
+	case choice.towersOnly || g.Terms == nil:
+	case choice.stored != nil && !reflect.DeepEqual(choice.stored, g.Terms):
+		printNotes(s.warn, "the files of --embeddings have other terms than the run has stored, so the server uses the stored ones; run embed again")
+	default:
+		if m.Scoring, err = g.ReadCatalogue(ctx, store, &data); err == nil {
+			m.Terms = g.Terms
 		}
-		m.Terms = g.Terms
 	}
-	m.Items = items
-	return nil
+	if err == nil {
+		m.Items = items
+	}
+	return err
 }
 
 // close ends the program that the models have opened.
@@ -192,17 +248,8 @@ func (s *modelSource) close() {
 	}
 }
 
-// chooseTerms chooses the terms of the model's score, as evaluate does. For a newer model, it uses
-// one thread, because the server answers requests at the same time.
-func (s *modelSource) chooseTerms(ctx context.Context, f *fitted, m *server.Model, warn io.Writer) (err error) {
-	if s.towersOnly || s.ranker || m.Terms != nil {
-		return nil
-	}
-	threads := 0
-	if s.served != nil || s.serving {
-		threads = 1
-	}
-	m.Terms, err = f.chooseTerms(ctx, s.opener, evaluation.Options{Data: s.sample, Device: s.device, OpenTowers: m.OpenTowers, Threads: threads}, warn)
+func (s *modelSource) chooseTerms(ctx context.Context, f *fitted, m *server.Model, o evaluation.Options, warn io.Writer) (err error) {
+	m.Terms, err = f.chooseTerms(ctx, s.opener, o, warn)
 	if err == nil && m.Terms == nil {
 		fmt.Fprintln(s.warn, "ringleader: note: the data set has too few held-out users to choose the terms of the score: "+
 			"the model's towers score alone"+wantUsersForTerms)

@@ -130,7 +130,7 @@ func (f *fitted) chooseTerms(ctx context.Context, opener backends.Opener, o eval
 			effect = "so the trend of the last hours outweighs the towers unless they clearly add to it"
 		}
 		fmt.Fprintf(warn, "ringleader: note: the terms of the score are chosen on days that the model was trained on, %s; "+
-			"`ringleader checkpoint choose-terms` uses the model before it\n", effect)
+			"this does not affect the learned score\n", effect)
 	}
 	return terms, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 
 	"github.com/ringleader-dev/ringleader/backends"
@@ -20,6 +21,14 @@ type present struct {
 	digest string           // of the stored data set
 	asOfMS int64
 	closers
+}
+
+// noteLaterFit says if the score is fitted on a copy of the data set with a later cut.
+func (p *present) noteLaterFit(warn io.Writer) {
+	if p.Meta().Digest != p.digest {
+		printNotes(warn, "the score is fitted with the actions and items after the cut too, so its weights differ from those of evaluate; "+
+			"--as-of cut gives the same ones")
+	}
 }
 
 // closers are functions that release resources, in the order in which these were opened.

@@ -131,7 +131,9 @@ func (x *Searcher) scanLists(j int, q Query) error {
 		if q.Lists > 0 && n >= q.Lists && items >= itemsAPlace*(q.Count+len(r.own)) {
 			break
 		}
-		copy(r.best, start)
+		if q.Profile == nil { // otherwise a product is the whole score
+			copy(r.best, start)
+		}
 		if err := x.scan(j, j+1, x.lists[i].blocks); err != nil {
 			return err
 		}

@@ -34,18 +34,28 @@ type Related struct {
 
 // FitRelated fits the model to the actions up to a time. All training users must be loaded.
 func FitRelated(d *dataset.Dataset, atMS int64) (*Related, error) {
-	r, positive := &Related{}, d.Meta().Positive
-	r.Items, r.row = selectItems(d, atMS, MostRelated)
-	size := len(r.Items)
-	if size == 0 {
+	return FitRelatedFrom(d, d.Meta().HeldoutUsers, atMS)
+}
+
+// FitRelatedFrom is FitRelated for the users from a number on. 0 includes the held-out users.
+func FitRelatedFrom(d *dataset.Dataset, firstUser int, atMS int64) (*Related, error) {
+	r := &Related{}
+	if r.Items, r.row = selectItems(d, atMS, MostRelated); len(r.Items) == 0 {
 		return r, nil
 	}
+	return r, r.solve(r.countPairs(d, firstUser, atMS))
+}
+
+// countPairs returns X'X + lambda I for the users from a number on.
+func (r *Related) countPairs(d *dataset.Dataset, firstUser int, atMS int64) *mat.SymDense {
+	size, positive := len(r.Items), d.Meta().Positive
 	gram := mat.NewSymDense(size, nil)
 	for i := range size {
 		gram.SetSym(i, i, relatedPenalty)
 	}
 	var rows []int32
-	for q := range trainingUsers(d) {
+	for u := firstUser; u < d.Users(); u++ {
+		q := d.User(u)
 		rows = rows[:0]
 		for _, item := range positivesOf(&q, positive, 0, atMS) {
 			if row := r.row[item]; row >= 0 {
@@ -55,7 +65,7 @@ func FitRelated(d *dataset.Dataset, atMS int64) (*Related, error) {
 		slices.Sort(rows)
 		addPairs(gram, slices.Compact(rows))
 	}
-	return r, r.solve(gram)
+	return gram
 }
 
 // solve sets the weights from X'X + lambda I, and overwrites it.

@@ -1,6 +1,16 @@
-// Package scoring adds terms to the score of the two towers. The terms know which items a user buys
-// or watches again, which items follow on others, and which items are popular now. The towers
-// know this only roughly.
+// Package scoring joins counts to the product of the two towers. Counts know which items a user
+// buys or watches again, which items go together, and which are popular now. The towers know this
+// only roughly. NewSearch finds a user's best items with either of two scores.
+//
+// # The learned score
+//
+// A small network weighs the counts, and one number weighs the towers. Call FitNetwork, NewLearned
+// and WeighTowers, in this order. docs/concepts/scores.md explains the method.
+//
+// # The terms
+//
+// The older score remains for stored weights, for leave-one-out splits, and for users' code that
+// reads its file. Its formula must not change.
 //
 //	score(u, i) = <u, i> + Next n + Related r + Trend log(1 + p)
 //
@@ -14,7 +24,6 @@
 // Only this list uses r.
 //
 // Begin with NewCatalogue. A catalogue makes a Prediction for a user, which adds the terms.
-// NewSearch finds the items to which they are worth adding.
 package scoring
 
 import (

@@ -15,9 +15,11 @@ import (
 // These are scored directly. All others are multiplied in the order of their trends, the highest
 // first. An item cannot reach or tie the first k places if k earlier ones have a higher product,
 // whatever the weights are. So one pass leaves about k ln(items / k) contenders for all weights.
+//
+// The learned score has its trends inside the product, so the order of the items does not matter.
 
-// productError bounds by how much a device's product of unit vectors, which adds in an order of its
-// own, differs from DotProduct.
+// productError, times the lengths of two vectors, bounds by how much a device's product, which adds
+// in an order of its own, differs from DotProduct.
 const productError = 1e-4
 
 // Items in one matrix product. A CPU keeps the products in its cache, and a GPU needs few launches.
@@ -37,6 +39,8 @@ type SearchOptions struct {
 	// best.
 	Index      bool
 	IndexTrend float64
+	// Learned takes the place of Catalogue. Each query then needs a Profile.
+	Learned *Learned
 }
 
 // Search has the items on a device. Each goroutine searches them with a Searcher of its own.
@@ -60,6 +64,9 @@ type block struct {
 
 // NewSearch copies the items to the device. Close the search before the device.
 func NewSearch(ctx context.Context, o SearchOptions) (*Search, error) {
+	if o.Learned != nil {
+		o.Embeddings, o.Dim = o.Learned.widenItems(o.Embeddings, o.Dim), o.Dim+trendColumns
+	}
 	s := &Search{o: o}
 	s.sortItems()
 	if s.longest == 0 || !isFinite(s.longest) || len(s.tail) == 0 {
@@ -80,19 +87,19 @@ func NewSearch(ctx context.Context, o SearchOptions) (*Search, error) {
 }
 
 func (s *Search) sortItems() {
-	c := s.o.Catalogue
+	c, l := s.o.Catalogue, s.o.Learned
 	for item := range int32(len(s.o.Embeddings) / s.o.Dim) {
 		s.longest = max(s.longest, measureLength(s.embeddingOf(item)))
 		switch {
 		case !s.has(item):
-		case c != nil && (c.Next.row[item] >= 0 || c.Related.row[item] >= 0):
+		case c != nil && (c.Next.row[item] >= 0 || c.Related.row[item] >= 0), l != nil && l.relations.row[item] >= 0:
 			s.head = append(s.head, item)
 		default:
 			s.tail = append(s.tail, item)
 		}
 	}
-	if c != nil {
-		slices.SortFunc(s.tail, func(a, b int32) int { return cmp.Or(cmp.Compare(c.Trends[b], c.Trends[a]), cmp.Compare(a, b)) })
+	if c != nil || l != nil {
+		slices.SortFunc(s.tail, func(a, b int32) int { return cmp.Or(cmp.Compare(s.trendOf(b), s.trendOf(a)), cmp.Compare(a, b)) })
 	}
 	s.columns = s.transpose(s.head)
 }
@@ -104,6 +111,9 @@ func (s *Search) embeddingOf(item int32) []float32 {
 }
 
 func (s *Search) trendOf(item int32) float64 {
+	if s.o.Learned != nil {
+		return float64(s.o.Learned.popular[item])
+	}
 	if s.o.Catalogue == nil {
 		return 0
 	}

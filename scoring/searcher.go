@@ -21,6 +21,9 @@ type Query struct {
 	// Lists is the number of inverted lists to search, those that are best for Trend. With 0 the
 	// search is exact. A large Count and many Own items add lists.
 	Lists int
+	// Profile is the user's, in a search of the learned score. User then comes from its Widen, and
+	// the shortlist has whole scores in place of products.
+	Profile *Profile
 }
 
 // Shortlist has each item that can reach or tie the first Query.Count places.
@@ -72,6 +75,12 @@ func (x *Searcher) Find(queries []Query) ([]Shortlist, error) {
 		x.users = append(x.users, q.User...)
 		x.beginRace(&races[j], q)
 	}
+	x.columns.Multiply(x.users, x.heads[:len(queries)])
+	for j, q := range queries {
+		if q.Profile != nil && races[j].isOpen {
+			races[j].enterHead(x.head, x.heads[j], q.Profile)
+		}
+	}
 	if slices.ContainsFunc(races, func(r race) bool { return r.isOpen }) {
 		x.multiplier.setRows(x.users)
 		if err := x.scan(0, len(races), x.first); err != nil {
@@ -83,9 +92,11 @@ func (x *Searcher) Find(queries []Query) ([]Shortlist, error) {
 			}
 		}
 	}
-	x.columns.Multiply(x.users, x.heads[:len(queries)])
 	for j, q := range queries {
 		x.makeShortlist(&x.found[j], q.User, &races[j], x.heads[j])
+		if q.Profile != nil {
+			q.Profile.AddBonuses(&x.found[j])
+		}
 	}
 	return x.found[:len(queries)], nil
 }
@@ -118,6 +129,16 @@ func (x *Searcher) beginRace(r *race, q Query) {
 		r.isOpen, r.margin = true, float32(2*productError*scale)
 		for range q.Count {
 			r.best = append(r.best, float32(math.Inf(-1)))
+		}
+	}
+}
+
+// enterHead makes the whole scores of the head the ones to beat. Otherwise all of a tail of nearly
+// equal items would be contenders.
+func (r *race) enterHead(items []int32, products []float64, p *Profile) {
+	for place, item := range items {
+		if score := float32(products[place] + p.Bonus(item)); score > r.best[0] && !r.isOwn(item) {
+			raiseLowest(r.best, score)
 		}
 	}
 }

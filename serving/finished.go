@@ -69,7 +69,7 @@ func readVerifiedPart(ctx context.Context, store checkpoints.Store, name, sum st
 // and nil otherwise.
 func (x *export) findFinishedGeneration(ctx context.Context) (*Manifest, error) {
 	m, err := ReadManifest(ctx, x.Out, x.id.Generation())
-	if errors.Is(err, checkpoints.ErrNotExist) {
+	if errors.Is(err, checkpoints.ErrNotExist) || err == nil && (m.Score == nil) != (x.FitScore == nil) {
 		return nil, nil
 	}
 	if err == nil {

@@ -11,6 +11,7 @@
 //	    users.safetensors                  tensor "vectors", users x dim, F16, in the same order
 //	    items.parquet                      item, vector; in the order of the data set's catalogue
 //	    items.safetensors                  tensor "vectors", items x dim, F16
+//	    score.safetensors                  the learned score, if Options.FitScore is set
 //	    terms.safetensors                  the terms of the score, if Options.Terms is set
 //	    embeddings.json                    Manifest, written last
 //
@@ -90,6 +91,9 @@ type Options struct {
 
 	Terms     *scoring.Terms     // weights of the score's terms; nil: the towers score alone
 	Catalogue *scoring.Catalogue // as of AsOfMS; set if Terms is set
+	// FitScore returns the learned score as of AsOfMS. Only the run that completes the generation
+	// calls it. nil: the generation has none.
+	FitScore func(ctx context.Context) (*scoring.Learned, error)
 
 	Threads   int // 0 means one for each lane of the device
 	PartUsers int // 0 means PartUsers; the files depend on it
@@ -234,9 +238,13 @@ func (x *export) makeGeneration(ctx context.Context, previous *previousVectors) 
 	if err != nil {
 		return nil, err
 	}
+	summary, score, err := x.makeScore(ctx)
+	if err != nil {
+		return nil, err
+	}
 	return x.writeManifest(ctx, &Manifest{
 		Identity: x.id, Generation: x.id.Generation(), Users: x.users, Items: x.meta.Items,
-		Files: slices.Concat(users, items, terms),
+		Files: slices.Concat(users, items, terms, score), Score: summary,
 		Volatile: Volatile{
 			Time: x.Now().UTC(), Program: x.Program, Previous: previous.Generation,
 			Found: x.report.Found, Kept: x.report.Kept, Made: x.report.Made,

@@ -21,7 +21,7 @@ const (
 	reportFile = "report.txt"
 
 	// Rows of an evaluation that are parts of the model's own score, and no baselines.
-	termsAlone, towersAlone = "terms_alone", "towers_alone"
+	countsAlone = "counts_alone"
 )
 
 // writeReport stores the log of the import and the whole evaluation.
@@ -57,17 +57,17 @@ func (o *Options) printSummary(r *Report) error {
 	return err
 }
 
-// writeRecalls writes the model's Recall@10 beside that of its terms and of the best baseline.
+// writeRecalls writes the model's Recall@10 beside that of its counts and of the best baseline.
 func writeRecalls(b *strings.Builder, r *evaluation.Report) {
 	fmt.Fprintf(b, "\nRecall@10 on the purchases of %d held-out households in the next %g days\n", r.Users, r.EvalDays)
 	w := tabwriter.NewWriter(b, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(w, "  PinnerFormer with its non-neural terms\t%.3f\t95 %% interval: %.3f to %.3f\n", r.RecallAt10, r.Interval[0], r.Interval[1])
+	fmt.Fprintf(w, "  PinnerFormer with its learned counts\t%.3f\t95 %% interval: %.3f to %.3f\n", r.RecallAt10, r.Interval[0], r.Interval[1])
 	writeRow := func(label, name string) {
 		if other, has := r.Baselines[name]; has {
 			fmt.Fprintf(w, "  %s\t%.3f\t%s\n", label, other.RecallAt10, describeLead(other.ModelMinus))
 		}
 	}
-	writeRow("the terms alone", termsAlone)
+	writeRow("the counts alone", countsAlone)
 	best := findBestBaseline(r)
 	writeRow("the best baseline, "+best, best)
 	writeRow("the most popular items", "popular")
@@ -76,7 +76,7 @@ func writeRecalls(b *strings.Builder, r *evaluation.Report) {
 
 func findBestBaseline(r *evaluation.Report) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(r.Baselines)), func(name string) bool {
-		return name == termsAlone || name == towersAlone
+		return !evaluation.IsBaseline(name)
 	})
 	if len(names) == 0 {
 		return ""

@@ -19,7 +19,7 @@ func TestSummary(t *testing.T) {
 	}
 	e := &evaluation.Report{EvalDays: 28, Baselines: map[string]evaluation.Result{
 		"popular": baseline(.04, .07, .09), "ease_decayed_90d": baseline(.119, -.001, .003), "tifu_knn": baseline(.11, .005, .015),
-		termsAlone: baseline(.13, -.015, -.005), towersAlone: baseline(.14, -.03, -.01),
+		countsAlone: baseline(.13, -.015, -.005), "towers_alone": baseline(.14, -.03, -.01),
 	}}
 	e.RecallAt10, e.Users = .12, 505
 	seconds := .25
@@ -42,7 +42,7 @@ func TestSummary(t *testing.T) {
 	}
 	for _, want := range []string{
 		"(?m)^  3 workers, with faults    faf9281784fc9876\n  1 worker, without faults  faf9281784fc9876   equal, bit for bit$",
-		`kill:leader@106 +0\.25 s`, `the terms alone +0\.130 +ahead of the model`, `popular items +0\.040 +behind the model`,
+		`kill:leader@106 +0\.25 s`, `the counts alone +0\.130 +ahead of the model`, `popular items +0\.040 +behind the model`,
 		`the best baseline, ease_decayed_90d +0\.119 +level with the model`, "ringleader serve demo-run/faulted --data demo-run/data",
 	} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -44,33 +43,13 @@ func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
 		id, _, interest := d.Item(i)
 		c.items[id], c.interests[interest] = int32(i), append(c.interests[interest], int32(i))
 	}
-	c.popular = c.countPopular()
+	c.popular = scoring.CountPopular(d, asOfMS)
 	for item := range int32(c.meta.Items) {
 		c.byPopularity = append(c.byPopularity, item)
 	}
 	slices.SortFunc(c.byPopularity, func(a, b int32) int { return cmp.Or(cmp.Compare(c.popular[b], c.popular[a]), cmp.Compare(a, b)) })
 	c.examples = c.findExamples()
 	return c
-}
-
-// popularDays is the half-life of a positive's weight in what is popular now.
-const popularDays = 3
-
-// countPopular returns log(1 + n) of each item, for the weighted number n of its positives.
-func (c *catalogue) countPopular() []float64 {
-	counts := make([]float64, c.meta.Items)
-	for u := range c.meta.Users {
-		s := c.readUser(u)
-		for i, item := range s.Item {
-			if c.meta.Positive[s.Action[i]] {
-				counts[item] += scoring.Decay(min(c.asOfMS, c.meta.LastMS)-s.TimeMS[i], popularDays)
-			}
-		}
-	}
-	for i, n := range counts {
-		counts[i] = math.Log1p(n)
-	}
-	return counts
 }
 
 // listShown lists the items that were shown most before the as-of time.

@@ -62,7 +62,7 @@ func (r *retriever) embedItems(ctx context.Context, c *catalogue, server *Option
 		return fmt.Errorf("the embedding of item %s has the element %g; want finite numbers",
 			c.itemID(int32(i/dim)), r.items[i])
 	}
-	o := scoring.SearchOptions{Device: server.Device, Embeddings: r.items, Dim: dim, Catalogue: r.known, Index: server.Index}
+	o := scoring.SearchOptions{Device: server.Device, Embeddings: r.items, Dim: dim, Catalogue: r.known, Index: server.Index, Learned: r.Learned}
 	if t := r.Terms; t != nil {
 		o.IndexTrend = max(t.Trend, t.ForNewItems().Trend)
 	}
@@ -98,9 +98,9 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 		q, user := t.query, users[k*w.retriever.towers.Dim:][:w.retriever.towers.Dim]
 		switch {
 		case q.allowed != nil:
-			found[k] = w.selectItems(q, w.search.ListItems(user, q.allowed))
+			found[k] = w.selectItems(q, w.listItems(q, user, q.allowed))
 		case len(q.history.Item) == 0: // the embedding of such a user is 0
-			found[k] = w.selectItems(q, w.search.ListItems(user, w.byPopularity[:min(w.countFound(q)+len(q.hidden), w.meta.Items)]))
+			found[k] = w.selectItems(q, w.listItems(q, user, w.byPopularity[:min(w.countFound(q)+len(q.hidden), w.meta.Items)]))
 		default:
 			queries, searched = append(queries, w.makeQuery(q, user, w.retriever.lists)), append(searched, k)
 		}
@@ -114,7 +114,22 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 
 func (w *worker) makeQuery(q *query, user []float32, lists int) scoring.Query {
 	own := slices.Concat(q.history.Item, q.hidden)
-	return scoring.Query{User: user, Count: w.countFound(q), Own: own, Trend: w.weightsOf(q).Trend, Lists: lists}
+	made := scoring.Query{User: user, Count: w.countFound(q), Own: own, Trend: w.weightsOf(q).Trend, Lists: lists}
+	if l := w.retriever.Learned; l != nil && len(q.history.Item) > 0 {
+		made.Profile = l.Profile(&q.history, q.newOnly)
+		made.User = made.Profile.Widen(user)
+	}
+	return made
+}
+
+// listItems returns the shortlist of exactly these items.
+func (w *worker) listItems(q *query, user []float32, items []int32) scoring.Shortlist {
+	made := w.makeQuery(q, user, 0)
+	list := w.search.ListItems(made.User, items)
+	if made.Profile != nil {
+		made.Profile.AddBonuses(&list)
+	}
+	return list
 }
 
 // embedUsers returns the embeddings of users with these histories. They are valid until the next

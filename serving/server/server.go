@@ -52,6 +52,8 @@ type Model struct {
 	// Items has the embeddings of all items, items x dim. nil: the server computes them.
 	Items   []float32
 	Scoring *scoring.Catalogue // nil: that of Options
+	// Learned is the score as of the server's time. A model that has one needs no Terms.
+	Learned *scoring.Learned
 	// OpenTowers opens what computes the embeddings of a job with a program, for one goroutine. It
 	// is nil for the other jobs.
 	OpenTowers func(ctx context.Context) (model.Towers, error)

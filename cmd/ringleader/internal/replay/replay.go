@@ -5,14 +5,15 @@
 // It compares three ways to keep a model:
 //
 //	weekly   a training from nothing every seventh day
-//	frozen   the weekly model of the first shown day, with the terms of that day
+//	frozen   the weekly model of the first shown day
 //	daily    a warm start every day, with a fifth of the weekly steps in a week
 //
-// A fourth ranking, terms_alone, has the terms of the score without any model.
+// Each ranks with the learned score, which is fitted anew every evening. Two more rankings have no
+// model: counts_alone has the learned score's network, and terms_alone has the terms.
 //
 // All read the same data sets, so the frozen model has new items and the present popularity too. A
-// week before the first shown day, all begin with one model. That week chooses the first terms of
-// the score and the baseline. Begin with Run.
+// week before the first shown day, all begin with one model. That week chooses the first weights
+// of terms_alone, and the baseline. Begin with Run.
 package replay
 
 import (
@@ -38,6 +39,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/stats"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 const (
@@ -92,18 +94,18 @@ type replay struct {
 
 // arm is one way to keep a model, with one seed.
 type arm struct {
-	name   string
-	seed   int
-	rate   float64 // of a daily loop; else 0
-	model  *backends.Checkpoint
-	scores []evaluation.TermScores
-	steps  int64 // of a daily loop so far
+	name  string
+	seed  int
+	rate  float64 // of a daily loop; else 0
+	model *backends.Checkpoint
+	steps int64 // of a daily loop so far
 }
 
 const (
-	weekly     = "weekly"
-	frozen     = "frozen"
-	termsAlone = "terms_alone"
+	weekly      = "weekly"
+	frozen      = "frozen"
+	termsAlone  = "terms_alone"
+	countsAlone = "counts_alone"
 )
 
 func replayJob(ctx context.Context, o *Options, file string) (_ *Log, err error) {
@@ -189,7 +191,7 @@ func (r *replay) trainArms(ctx context.Context, n int, changed bool) (err error)
 				a.model, err = r.trainJob(ctx, spec)
 			}
 		case n == -week || a.name == frozen && n <= 0:
-			a.model, a.scores = fresh.model, slices.Clone(fresh.scores)
+			a.model = fresh.model
 		case a.rate > 0 && changed && due > 0:
 			spec.What.Steps, spec.What.Start.From = due, a.model.URL
 			spec.What.Optimizer.LR *= a.rate
@@ -238,23 +240,10 @@ func (r *replay) measureDay(ctx context.Context, n int, next *day, untilMS int64
 		return err
 	}
 	result := Day{Number: n + 1, Date: formatDay(untilMS - 1), rows: map[row][]evaluation.DayRecalls{}}
-	for _, a := range r.arms {
-		if a.name == frozen && n < 0 {
-			continue
-		}
-		o, err := r.prepareArm(ctx, a)
-		if err != nil {
+	if n >= 0 {
+		if err := r.measureArms(ctx, days, &result); err != nil {
 			return err
 		}
-		whole, towers, scores, err := days.Measure(ctx, o)
-		if err != nil {
-			return err
-		}
-		if a.name != frozen {
-			a.scores = evaluation.KeepRecent(append(a.scores, scores))
-		}
-		result.add(row{a.name, wholeScore}, whole)
-		result.add(row{a.name, towersAlone}, towers)
 	}
 	o := evaluation.Options{Job: r.spec.What, OpenTowers: evaluation.OpenZeroTowers, Terms: evaluation.BestTerms(r.terms)}
 	recalls, _, scores, err := days.Measure(ctx, o)
@@ -280,9 +269,42 @@ func (r *replay) measureDay(ctx context.Context, n int, next *day, untilMS int64
 	return nil
 }
 
-// prepareArm returns the model of an arm for today's data set, with the terms of its earlier days.
+// measureArms fits the learned score on today's data set, and ranks with each arm and with none.
+func (r *replay) measureArms(ctx context.Context, days *evaluation.Days, result *Day) error {
+	network, err := scoring.FitNetwork(ctx, r.today.Dataset, 0)
+	if err != nil {
+		return err
+	}
+	counts, err := scoring.NewLearned(r.today.Dataset, network, r.today.Meta().CutMS)
+	if err != nil {
+		return err
+	}
+	for _, a := range r.arms {
+		o, err := r.prepareArm(ctx, a)
+		if err != nil {
+			return err
+		}
+		weights, err := evaluation.WeighTowers(ctx, o, network)
+		if err != nil {
+			return err
+		}
+		o.Learned = counts.WithTowers(weights)
+		whole, errWhole := days.MeasureLearned(ctx, o)
+		towers, errTowers := days.MeasureTowers(ctx, o)
+		if err := errors.Join(errWhole, errTowers); err != nil {
+			return err
+		}
+		result.add(row{a.name, wholeScore}, whole)
+		result.add(row{a.name, towersAlone}, towers)
+	}
+	alone, err := days.MeasureLearned(ctx, evaluation.Options{OpenTowers: evaluation.OpenZeroTowers, Learned: counts})
+	result.add(row{countsAlone, wholeScore}, alone)
+	return err
+}
+
+// prepareArm returns the model of an arm for today's data set.
 func (r *replay) prepareArm(ctx context.Context, a *arm) (o evaluation.Options, err error) {
-	o = evaluation.Options{Job: a.model.Job.What, Device: r.dev, Terms: evaluation.BestTerms(a.scores)}
+	o = evaluation.Options{Job: a.model.Job.What, Device: r.dev, Data: r.today.Dataset}
 	was, errWas := dataset.ParseInputs(a.model.Manifest.Inputs)
 	now, errNow := r.today.Inputs(ctx, o.Job)
 	if err := errors.Join(errWas, errNow); err != nil {

@@ -1,0 +1,174 @@
+package scoring
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+)
+
+const (
+	trendColumns = 4                // what the network makes of an item's counts
+	gateColumns  = trendColumns + 2 // a user's weights of these, and of the two relations
+	ownGain      = 3
+
+	// The features of the three kinds, one after the other, are the input of ownNet.
+	firstItemFeature = ownFeatures
+	firstUserFeature = firstItemFeature + itemFeatures
+	allFeatures      = firstUserFeature + userFeatures
+)
+
+// The two kinds of lists have their own gates, and their own weight of the towers.
+const (
+	allItems = iota
+	newItems
+	listKinds
+)
+
+// The parts of a network, in the order of its parameters.
+var (
+	trendLine = layer{"trend_linear", 0, itemFeatures, trendColumns}
+	trendNet  = newPerceptron("trend", trendLine.end(), itemFeatures, 16, trendColumns)
+	gateNet   = newPerceptron("gate", trendNet.output.end(), userFeatures, 16, listKinds*gateColumns)
+	ownNet    = newPerceptron("own", gateNet.output.end(), allFeatures, 32, 1)
+	layers    = []layer{trendLine, trendNet.hidden, trendNet.output, gateNet.hidden, gateNet.output, ownNet.hidden, ownNet.output}
+)
+
+// Network weighs the counts of the learned score. It depends only on a data set; see FitNetwork.
+type Network struct {
+	Params []float64 `json:"params"`
+	// A feature x enters as (x - mean) / 2, after it is limited to the range from low to high.
+	Means []float64 `json:"means"`
+	Lows  []float64 `json:"lows"`
+	Highs []float64 `json:"highs"`
+	// Scale is the index of the first half-life that covers the predicted window.
+	Scale    int      `json:"scale"`
+	LeaveOut bool     `json:"leave_out_history"` // no user has ever returned to an item
+	Notes    []string `json:"notes"`             // name the fallbacks
+}
+
+// unlimited is above the logarithm of any count.
+const unlimited = 64
+
+func newZeroNetwork(scale int) *Network {
+	return &Network{
+		Params: make([]float64, ownNet.output.end()), Scale: scale,
+		Means: make([]float64, allFeatures), Lows: make([]float64, allFeatures), Highs: slices.Repeat([]float64{unlimited}, allFeatures),
+	}
+}
+
+// newRandomNetwork returns the start of a fit, which roughly ranks by recent popularity.
+func newRandomNetwork(scale int, random *rand.Rand) *Network {
+	n := newZeroNetwork(scale)
+	for _, l := range layers {
+		bound := 1 / math.Sqrt(float64(l.inputs))
+		if l == gateNet.output {
+			bound /= 10
+		}
+		for i := l.first; i < l.end(); i++ {
+			n.Params[i] = bound * (2*random.Float64() - 1)
+		}
+	}
+	n.rankByPopularity([gateColumns]float64{1})
+	return n
+}
+
+// newFixedNetwork returns the fallback for logs from which nothing can be learned. It adds recent
+// and overall popularity, the relations, and the user's own count of the item.
+func newFixedNetwork(scale int) *Network {
+	n := newZeroNetwork(scale)
+	n.rankByPopularity([gateColumns]float64{.75, .25, 0, 0, .5, .5})
+	trendLine.rowOf(n.Params, 1)[scales-1] = 2
+	ownNet.hidden.rowOf(n.Params, 0)[scales-1] = 2
+	ownNet.output.rowOf(n.Params, 0)[0] = 1
+	return n
+}
+
+// rankByPopularity makes the first trend the logarithm of a recent count, and sets the gates' bias.
+func (n *Network) rankByPopularity(gates [gateColumns]float64) {
+	first := trendLine.rowOf(n.Params, 0)
+	clear(first)
+	first[max(0, n.Scale-1)] = 2
+	for j := range gateNet.output.outputs {
+		gateNet.output.rowOf(n.Params, j)[gateNet.output.inputs] = gates[j%gateColumns]
+	}
+}
+
+// Check returns an error unless the network can score.
+func (n *Network) Check() error {
+	if len(n.Params) != ownNet.output.end() || len(n.Means) != allFeatures || len(n.Lows) != allFeatures || len(n.Highs) != allFeatures {
+		return fmt.Errorf("%d parameters, and %d, %d and %d means and limits: want %d, and %d each",
+			len(n.Params), len(n.Means), len(n.Lows), len(n.Highs), ownNet.output.end(), allFeatures)
+	}
+	if n.Scale < 0 || n.Scale > scales-2 {
+		return fmt.Errorf("scale %d: want 0 to %d", n.Scale, scales-2)
+	}
+	for _, x := range slices.Concat(n.Params, n.Means, n.Lows, n.Highs) {
+		if !isFinite(x) {
+			return fmt.Errorf("parameter %g: want a finite number", x)
+		}
+	}
+	return nil
+}
+
+// normalize writes rows of features to the first columns of t. They are the features from the
+// number first on.
+func (n *Network) normalize(t *table, features []float32, first, width int) {
+	for k := range width {
+		column, mean, low, high := t.column(k), n.Means[first+k], n.Lows[first+k], n.Highs[first+k]
+		for row := range column {
+			column[row] = (min(max(float64(features[row*width+k]), low), high) - mean) / 2
+		}
+	}
+}
+
+// inputs has the features of some items, of some users, and of pairs in which the user had the item.
+type inputs struct {
+	items, users, own []float32
+	pairs             []pair // by row of own
+}
+
+type pair struct{ user, item int32 } // rows
+
+// pass is the memory in which one goroutine runs a network.
+type pass struct {
+	trends, gates, own activations
+	scores             []float64
+}
+
+func (p *pass) forward(n *Network, in *inputs) {
+	p.trends.in.reset(len(in.items)/itemFeatures, itemFeatures)
+	n.normalize(&p.trends.in, in.items, firstItemFeature, itemFeatures)
+	trendNet.forward(n.Params, &p.trends)
+	trendLine.addOutput(n.Params, &p.trends.in, &p.trends.out)
+
+	p.gates.in.reset(len(in.users)/userFeatures, userFeatures)
+	n.normalize(&p.gates.in, in.users, firstUserFeature, userFeatures)
+	gateNet.forward(n.Params, &p.gates)
+
+	p.own.in.reset(len(in.pairs), allFeatures)
+	n.normalize(&p.own.in, in.own, 0, ownFeatures)
+	for row, x := range in.pairs {
+		for k := range itemFeatures {
+			*p.own.in.at(row, firstItemFeature+k) = *p.trends.in.at(int(x.item), k)
+		}
+		for k := range userFeatures {
+			*p.own.in.at(row, firstUserFeature+k) = *p.gates.in.at(int(x.user), k)
+		}
+	}
+	ownNet.forward(n.Params, &p.own)
+}
+
+func (p *pass) backward(n *Network, gradient []float64) {
+	trendLine.addGradient(gradient, &p.trends.in, &p.trends.dOut)
+	trendNet.backward(n.Params, gradient, &p.trends)
+	gateNet.backward(n.Params, gradient, &p.gates)
+	ownNet.backward(n.Params, gradient, &p.own)
+}
+
+func (p *pass) gatesOf(user, list int) (gates [gateColumns]float64) {
+	for k := range gates {
+		gates[k] = *p.gates.out.at(user, list*gateColumns+k)
+	}
+	return gates
+}
