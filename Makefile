@@ -149,8 +149,8 @@ test-libraries: build ## the same for sentence-transformers, RecTools, TRL and P
 test-client: build ## the part of test-all that tests the Python API on a cluster, the example notebook and the PyTorch module
 	@$(call provide,RINGLEADER_TORCH,program-python.sh) && python=$$(scripts/python-venv.sh python/tests/requirements.txt) && \
 		export PYTHONPATH=$(CURDIR)/python && module=python/tests/test_pinnerformer.py && \
-		$$python -m pytest -q python/tests --ignore $$module $(if $(RESULTS),--junitxml $(RESULTS)/client.xml) && \
-		"$$RINGLEADER_TORCH" -m pytest -q $$module $(if $(RESULTS),--junitxml $(RESULTS)/module.xml)
+		$$python -m pytest -q python/tests --ignore $$module --ignore python/tests/test_scores.py $(if $(RESULTS),--junitxml $(RESULTS)/client.xml) && \
+		"$$RINGLEADER_TORCH" -m pytest -q $$module python/tests/test_scores.py $(if $(RESULTS),--junitxml $(RESULTS)/module.xml)
 
 # These packages have suites of their own.
 PROGRAMS := ./program/... ./internal/testkit/strictdevice

@@ -51,7 +51,6 @@ func TestExamplesOfSchedulers(t *testing.T) {
 	}
 	noError(t, os.Mkdir(s.path("argo"), 0o777))
 	noError(t, os.Symlink(s.data(0), s.path("argo", shopDay(monday-1))))
-	noError(t, os.Symlink(s.run(0), s.run(monday-week)))
 
 	// The model of cron is due on day 7. The nights before have failed, so it adds all their days.
 	cron := start("../examples/schedulers/nightly.sh", s.job, shopDay(week))
@@ -63,7 +62,7 @@ func TestExamplesOfSchedulers(t *testing.T) {
 		t.Error("the attempt whose job was cancelled has succeeded")
 	}
 	d.startWorker("w0", "cpu")
-	for _, template := range []string{"train", "terms", "embed"} {
+	for _, template := range []string{"train", "embed"} {
 		noError(t, <-start(program, argo(template, monday)...))
 	}
 	noError(t, <-cron)
@@ -72,7 +71,7 @@ func TestExamplesOfSchedulers(t *testing.T) {
 			t.Errorf("job %s was not retried:\n%s", key, text)
 		}
 	}
-	for _, template := range []string{"add", "train", "terms", "embed"} {
+	for _, template := range []string{"add", "train", "embed"} {
 		noError(t, <-start(program, argo(template, monday+1)...))
 	}
 	for _, day := range []int{week + 1, week} { // the second call has nothing to do
@@ -89,7 +88,7 @@ func TestExamplesOfSchedulers(t *testing.T) {
 		t.Error("the week's model is not published")
 	}
 	for vectors, day := range map[string]int{"vectors": week, "argo-vectors": monday} {
-		want := []string{digestOf(t, s.run(day)), `"terms"`, "as-of-" + shopTime(day+1).Format("20060102")}
+		want := []string{digestOf(t, s.run(day)), `"terms"`, `"score"`, "as-of-" + shopTime(day+1).Format("20060102")}
 		if text := readFile(t, s.path(vectors, "embeddings.json")); !containsAll(text, want) {
 			t.Errorf("%s lack one of %q:\n%s", vectors, want, text)
 		}

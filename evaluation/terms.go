@@ -60,6 +60,7 @@ func chooseUnseen(ctx context.Context, o *Options) (t *scoring.Terms, chosenOn s
 	if o.Terms != nil || o.TrainedUntilMS == 0 || o.Protocol != Window {
 		return o.Terms, withModel, nil
 	}
+	m.CutMS = scoring.FindPresent(o.Data, m.CutMS)
 	for _, w := range []struct {
 		fromMS, untilMS int64
 		firstUser       int

@@ -8,21 +8,25 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 const series, volumes = 40, 12
 
+// heldoutReaders leaves the training users only the offers, so their counts cannot replace towers.
+const heldoutReaders = 450
+
 // newBookshop returns a log in which each user buys from one series, and from ten offers that
-// change every week. Training users read other series than held-out ones, so counts over them
-// cannot replace the towers.
-func newBookshop(t *testing.T) Options {
+// change every week. Only the first readers of the 800 users buy books.
+func newBookshop(t *testing.T, readers int) Options {
+	slowtest.Mark(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	users := make([][]action, 800)
 	for u := range users {
 		taste := 0
-		if u < 450 {
+		if u < readers {
 			taste = 1 + u%(series-1)
 		}
 		for _, volume := range random.Perm(volumes) {
@@ -66,7 +70,7 @@ func (seriesTowers) Items(_ context.Context, out []float32) error {
 }
 
 func TestWeeklyOffersLeaveTheTowersTheirWeight(t *testing.T) {
-	r, err := Run(t.Context(), newBookshop(t))
+	r, err := Run(t.Context(), newBookshop(t, heldoutReaders))
 	check(t, err)
 	if towers := r.Baselines[towersName].RecallAt10; r.Terms.TrendHours == 0 || towers < .5 || r.RecallAt10 < towers {
 		t.Errorf("recall %.3f with %+v; want a short trend, and at least the towers' %.3f", r.RecallAt10, r.Terms, towers)
@@ -75,7 +79,7 @@ func TestWeeklyOffersLeaveTheTowersTheirWeight(t *testing.T) {
 
 // Users' code leaves an item out by subtracting 1000.
 func TestShortTrendKeepsTheScoreSmall(t *testing.T) {
-	o := newBookshop(t)
+	o := newBookshop(t, heldoutReaders)
 	o.OpenTowers = OpenZeroTowers
 	chosen, err := ChooseTerms(t.Context(), o)
 	check(t, err)

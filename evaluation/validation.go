@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/internal/stats"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 const (
@@ -25,6 +26,7 @@ type validation struct {
 // newValidation returns nil if there are too few users to choose a setting.
 func newValidation(o *Options) *validation {
 	p := &population{data: cmp.Or(o.evaluated, o.Data), meta: o.Data.Meta(), items: o.Data.Meta().Items}
+	p.meta.CutMS = scoring.FindPresent(o.Data, p.meta.CutMS)
 	protocol := o.Protocol
 	if p.meta.HasLeaveOneOut() {
 		protocol = LastItem // the training has seen all targets before the second last one

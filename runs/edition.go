@@ -203,7 +203,7 @@ func (e *editions) addModel(ctx context.Context, next *edition, first *backends.
 	if !s.towersOnly {
 		next.data.noteLaterFit(e.warn)
 	}
-	if !s.towersOnly && e.current == nil && s.embeddings == "" {
+	if !s.towersOnly && s.embeddings == "" {
 		fmt.Fprintln(e.warn, "ringleader: fitting the score, which takes some seconds (--towers-only ranks without it)")
 	}
 	if next.Model, err = s.loadModel(ctx, first); err != nil {

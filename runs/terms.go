@@ -205,6 +205,7 @@ func scoreNewDays(
 		return nil, err
 	}
 	m := data.Meta()
+	data.asOfMS = scoring.FindPresent(data.Dataset, data.asOfMS)
 	fromMS := max(f.trainedUntilMS, data.asOfMS-(m.EvalEndMS()-m.CutMS))
 	days := stored.Days
 	if stored.Version == 0 && len(days) > 0 && days[len(days)-1].UntilMS <= data.asOfMS {

@@ -37,10 +37,10 @@ const learnedVersion = 1
 // WithTowers gives them one.
 func NewLearned(d *dataset.Dataset, n *Network, atMS int64) (_ *Learned, err error) {
 	m, counts := d.Meta(), newItemCounts(d.Whole())
-	counts.advance(min(atMS, m.LastMS))
+	counts.advance(FindPresent(d, min(atMS, m.LastMS)))
 	l := &Learned{
 		Summary: Summary{Version: learnedVersion, AtMS: counts.atMS, Positive: m.Positive, LeaveOut: n.LeaveOut, Notes: n.Notes},
-		network: n, features: make([]float32, 0, m.Items*itemFeatures), popular: convert[float32](CountPopular(d.Whole(), atMS)),
+		network: n, features: make([]float32, 0, m.Items*itemFeatures), popular: convert[float32](CountPopular(d.Whole(), counts.atMS)),
 	}
 	for item := range int32(m.Items) {
 		l.features = counts.appendFeatures(l.features, item)

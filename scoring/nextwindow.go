@@ -43,7 +43,7 @@ type NextWindow struct {
 // fitNextWindow fits the model to the actions up to a time. All training users must be loaded.
 func fitNextWindow(d *dataset.Dataset, atMS int64) (*NextWindow, error) {
 	n := &NextWindow{}
-	n.Items, n.row = selectItems(d, atMS, mostItems)
+	n.Items, n.row = selectItems(d, d.Meta().HeldoutUsers, atMS, mostItems)
 	size := len(n.Items)
 	if size == 0 {
 		return n, nil
@@ -61,10 +61,10 @@ func fitNextWindow(d *dataset.Dataset, atMS int64) (*NextWindow, error) {
 
 // selectItems returns the items that most users have up to a time, at most most of them, ascending,
 // and for each item of the catalogue its place among them, or -1.
-func selectItems(d *dataset.Dataset, atMS int64, most int) (items, row []int32) {
+func selectItems(d *dataset.Dataset, firstUser int, atMS int64, most int) (items, row []int32) {
 	positive, count := d.Meta().Positive, make([]int, d.Meta().Items)
 	user, lastUser := 0, make([]int, len(count)) // by item: the last user who has the item
-	for q := range trainingUsers(d) {
+	for q := range sampleUsers(d, firstUser) {
 		user++
 		for _, item := range positivesOf(&q, positive, 0, atMS) {
 			if lastUser[item] != user {
@@ -101,9 +101,18 @@ func positivesOf(q *dataset.Sequence, positive []bool, from int, untilMS int64) 
 
 // trainingUsers yields the actions of the training users, or of a regular sample of them.
 func trainingUsers(d *dataset.Dataset) iter.Seq[dataset.Sequence] {
+	return sampleUsers(d, d.Meta().HeldoutUsers)
+}
+
+func sampleUsers(d *dataset.Dataset, first int) iter.Seq[dataset.Sequence] {
+	return usersFrom(d, first, 1+d.Users()/mostUsers)
+}
+
+// usersFrom yields the users from a number on whose numbers are multiples of step.
+func usersFrom(d *dataset.Dataset, first, step int) iter.Seq[dataset.Sequence] {
 	return func(yield func(dataset.Sequence) bool) {
-		for u := 0; u < d.Users(); u += 1 + d.Users()/mostUsers {
-			if !d.Heldout(u) && !yield(d.User(u)) {
+		for u := 0; u < d.Users(); u += step {
+			if u >= first && !yield(d.User(u)) {
 				return
 			}
 		}

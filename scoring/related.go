@@ -2,6 +2,7 @@ package scoring
 
 import (
 	"errors"
+	"iter"
 	"slices"
 
 	"gonum.org/v1/gonum/floats"
@@ -40,22 +41,21 @@ func FitRelated(d *dataset.Dataset, atMS int64) (*Related, error) {
 // FitRelatedFrom is FitRelated for the users from a number on. 0 includes the held-out users.
 func FitRelatedFrom(d *dataset.Dataset, firstUser int, atMS int64) (*Related, error) {
 	r := &Related{}
-	if r.Items, r.row = selectItems(d, atMS, MostRelated); len(r.Items) == 0 {
+	if r.Items, r.row = selectItems(d, firstUser, atMS, MostRelated); len(r.Items) == 0 {
 		return r, nil
 	}
-	return r, r.solve(r.countPairs(d, firstUser, atMS))
+	return r, r.solve(r.countPairs(sampleUsers(d, firstUser), d.Meta().Positive, atMS))
 }
 
-// countPairs returns X'X + lambda I for the users from a number on.
-func (r *Related) countPairs(d *dataset.Dataset, firstUser int, atMS int64) *mat.SymDense {
-	size, positive := len(r.Items), d.Meta().Positive
+// countPairs returns X'X + lambda I for some users.
+func (r *Related) countPairs(users iter.Seq[dataset.Sequence], positive []bool, atMS int64) *mat.SymDense {
+	size := len(r.Items)
 	gram := mat.NewSymDense(size, nil)
 	for i := range size {
 		gram.SetSym(i, i, relatedPenalty)
 	}
 	var rows []int32
-	for u := firstUser; u < d.Users(); u++ {
-		q := d.User(u)
+	for q := range users {
 		rows = rows[:0]
 		for _, item := range positivesOf(&q, positive, 0, atMS) {
 			if row := r.row[item]; row >= 0 {

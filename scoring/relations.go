@@ -41,7 +41,7 @@ func fitRelations(d *dataset.Dataset, c *itemCounts, scale int) (_ *relations, e
 		return r, err
 	}
 	ease := &Related{Items: r.items, row: r.row}
-	gram := ease.countPairs(d, 0, c.atMS)
+	gram := ease.countPairs(usersFrom(d, 0, 1), c.positive, c.atMS)
 	lengths := make([]float64, n)
 	for h := range n {
 		lengths[h] = math.Sqrt(max(1, gram.At(h, h)-relatedPenalty))

@@ -82,8 +82,9 @@ type Catalogue struct {
 }
 
 // NewCatalogue computes a catalogue from the actions of the training users up to a time. All
-// training users must be loaded. The trends are those of d.Whole().
+// users must be loaded. The trends are those of d.Whole().
 func NewCatalogue(d *dataset.Dataset, atMS int64) (*Catalogue, error) {
+	atMS = FindPresent(d, atMS)
 	n, err := fitNextWindow(d, atMS)
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ type timeline struct {
 
 func newTimeline(d *dataset.Dataset) *timeline {
 	m := d.Meta()
-	t := &timeline{data: d, positive: m.Positive, endMS: min(m.CutMS, m.LastMS), windowMS: m.EvalEndMS() - m.CutMS}
+	t := &timeline{data: d, positive: m.Positive, endMS: FindPresent(d, min(m.CutMS, m.LastMS)), windowMS: m.EvalEndMS() - m.CutMS}
 	atEnd := newItemCounts(d.Whole())
 	atEnd.advance(t.endMS)
 	t.firstMS, t.leaveOut, t.counts = atEnd.firstMS, !atEnd.hasRepeats(), newItemCounts(d.Whole())

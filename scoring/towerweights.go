@@ -112,7 +112,8 @@ func (w *weighing) addMoment(moment int, users []int32) error {
 func (w *weighing) countLater() []float64 {
 	counts := make([]float64, len(w.firstMS))
 	var targets []int32
-	for q := range trainingUsers(w.data.Whole()) {
+	all := w.data.Whole()
+	for q := range usersFrom(all, all.Meta().HeldoutUsers, 1) {
 		targets = w.appendTargets(targets[:0], &q, w.counts.atMS)
 		for _, item := range targets {
 			counts[item]++

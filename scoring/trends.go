@@ -14,6 +14,15 @@ const (
 // ShortTrendHours returns the values of Terms.TrendHours other than 0, the longest first.
 func ShortTrendHours() []int { return []int{24, 6, 1} }
 
+// FindPresent returns the time at which windows and decays end, for a data set as of atMS. That is
+// atMS, or the end of the log's traffic if only stray timestamps follow it.
+func FindPresent(d *dataset.Dataset, atMS int64) int64 {
+	if m, span := d.Meta(), d.Whole().TrafficSpan(); span.After > 0 && !m.HasLeaveOneOut() {
+		return min(atMS, span.LastMS)
+	}
+	return atMS
+}
+
 // countTrends returns log(1 + p) of each item at a time, by the hours that p counts.
 func countTrends(d *dataset.Dataset, atMS int64, hours ...int) map[int][]float64 {
 	m := d.Meta()

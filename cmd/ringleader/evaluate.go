@@ -31,12 +31,10 @@ The baselines are popularity, item-kNN, EASE, repetition of the user's own items
 TIFU-KNN, which mixes the user's own items with those of similar users. Counts of a
 week or less break their ties by those of 28 days.
 
-The model's score is the product of the two towers' vectors, plus terms for items
-that the user had before, for items that often follow them, and for items that are
-popular at present. Unless the model has stored weights for the terms, they are chosen
-on days that it was not trained on, or with too few users there on the window before
-the cut, and never on the evaluated targets. --towers-only leaves the terms out. The
-rows towers_alone and terms_alone show what each part adds.
+The model ranks with the learned score: a small network over counts of actions, plus
+the product of the two towers' vectors with a fitted weight. It reads nothing after
+the cut. The rows counts_alone and towers_alone show what each part reaches, and
+towers_with_terms and terms_alone do the same for the older score of --score terms.
 
 In an import, items that came after the cut are not targets. The report says how many
 positives that leaves out, and how well the model ranks these items among themselves.
@@ -62,7 +60,7 @@ first have a label, such as a click, beside popularity.`,
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--%w", err))
 			}
 			if o.TowersOnly {
-				noteUnused(cmd, "with --towers-only", "terms-before-cut")
+				noteUnused(cmd, "with --towers-only", "terms-before-cut", "score")
 			}
 			c, err := opener.LoadCheckpointWithJob(cmd.Context(), checkpoint, cmd.ErrOrStderr())
 			if err == nil {
@@ -93,7 +91,9 @@ first have a label, such as a click, beside popularity.`,
 	f.StringVar((*string)(&o.Protocol), "protocol", "", "NAME: the targets: window (positives in the days after the cut), last-item or second-last-item (default: window, or last-item with a leave-one-out split)")
 	f.BoolVar(&o.SkipBaselines, "no-baselines", false, "evaluate only the model, which is faster")
 	addTowersFlag(cmd, &o.TowersOnly)
-	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "choose the weights of the terms on the window before the cut, so that the score knows nothing of later days")
+	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "rank with the terms, and choose their weights on the window before the cut")
+	addScoreFlag(cmd, &o.Score)
+	f.BoolVar(&o.CountAllUsers, "count-all-users", false, "let popularity, item-kNN and EASE count the held-out users' actions before the cut too, as the learned score does")
 	addCacheFlag(cmd)
 	addDeviceFlags(cmd, &o.Device)
 	addProgramsFlag(cmd)
@@ -107,7 +107,7 @@ func evaluateRanker(cmd *cobra.Command, c *backends.Checkpoint, o runs.EvaluateO
 	if htmlFile != "" {
 		return exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}
-	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut")
+	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut", "score", "count-all-users")
 	report, err := runs.EvaluateRankerOn(cmd.Context(), opener, o.Device, c, o.Data, cmd.ErrOrStderr())
 	if err != nil {
 		return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))

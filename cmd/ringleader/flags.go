@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/runs"
 )
 
 func addSetFlag(cmd *cobra.Command, set *[]string) {
@@ -37,7 +38,7 @@ func addProgramsFlag(cmd *cobra.Command) {
 }
 
 func addTowersFlag(cmd *cobra.Command, towersOnly *bool) {
-	cmd.Flags().BoolVar(towersOnly, "towers-only", false, "score with the model's two towers alone, as in the paper: without the terms for repeats, related items and trends")
+	cmd.Flags().BoolVar(towersOnly, "towers-only", false, "score with the model's two towers alone, as in the paper: without the counts of repeats, related items and trends")
 }
 
 // noteUnused says of each given flag that it has no effect. A refusal would break scripts that
@@ -48,4 +49,8 @@ func noteUnused(cmd *cobra.Command, when string, flags ...string) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "ringleader: note: --%s has no effect %s\n", name, when)
 		}
 	}
+}
+
+func addScoreFlag(cmd *cobra.Command, score *runs.Score) {
+	cmd.Flags().StringVar((*string)(score), "score", "", "NAME: learned or terms (default: learned; terms if the run has stored terms, and for leave-one-out)")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,7 +33,16 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 			"  ringleader serve --ranker ranking-run --data shop   # sorts the candidates of requests",
 		Annotations: map[string]string{followsRuns: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ready := func(url string) { fmt.Fprintf(cmd.OutOrStdout(), "The server is ready. Open %s in a browser.\n", url) }
+			if o.TowersOnly {
+				noteUnused(cmd, "with --towers-only", "score")
+			}
+			_, stopStages := showStages(cmd)
+			stop := sync.OnceFunc(stopStages)
+			defer stop()
+			ready := func(url string) {
+				stop()
+				fmt.Fprintf(cmd.OutOrStdout(), "The server is ready. Open %s in a browser.\n", url)
+			}
 			return runs.Serve(cmd.Context(), opener, o, newDaemonLog(), ready, cmd.ErrOrStderr())
 		},
 	}
@@ -43,6 +53,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.Listen, "listen", "127.0.0.1:7700", "HOST:PORT: address of the server")
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions of --data up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
 	addTowersFlag(cmd, &o.TowersOnly)
+	addScoreFlag(cmd, &o.Score)
 	addProgramsFlag(cmd)
 	f.DurationVar(&o.Reload, "reload", 10*time.Second, "DURATION: look for other data and newer checkpoints this often; 0: never")
 	f.IntVar(&o.Queue, "queue", 256, "N: waiting requests; further ones get status 429")
@@ -51,7 +62,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.Cert, "tls-cert", "", "FILE: certificate of the server, as PEM")
 	f.StringVar(&o.Key, "tls-key", "", "FILE: key of the certificate, as PEM")
 	f.StringVar(&o.Password, "password-file", "", "FILE: a password that clients must send (HTTP basic authentication)")
-	f.StringVar(&o.Embeddings, "embeddings", "", "URL: take the items and the terms from the --out of embed, for the same model, data and time (default: compute them)")
+	f.StringVar(&o.Embeddings, "embeddings", "", "URL: take the items and the score from the --out of embed, for the same model, data and time (default: compute them)")
 	f.BoolVar(&o.Index, "index", false, "search a large catalogue approximately, and log the measured recall at the start")
 	addCacheFlag(cmd)
 	addDeviceFlags(cmd, &o.Device)

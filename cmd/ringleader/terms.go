@@ -22,7 +22,8 @@ could be chosen, and trends would get too little weight. So the previous model s
 the days after its own training, for all users. The weights are fitted on the last 14 days,
 including those that were stored with that model. A user counts once for each time that it was scored.
 
-embed, serve and evaluate use the stored weights.`,
+embed writes the stored weights, and serve and evaluate then rank with them in place of
+the learned score, which needs no such step.`,
 		Example: "  ringleader checkpoint choose-terms run-0302 --data shop-0302",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Checkpoint = args[0]

@@ -35,6 +35,6 @@ with DAG(
                 retry_delay=timedelta(minutes=5),
                 execution_timeout=timedelta(hours=20),
             )
-            for step in ("add", "train", "terms", "embed", "publish")
+            for step in ("add", "train", "embed", "publish")
         )
     )

@@ -1,9 +1,8 @@
 # The daily loop of docs/guides/recommender/daily.md with Argo Workflows: kubectl apply -f argo.yaml
 #
-# Each night adds /logs/DATE.csv to the data set of the night before, chooses the terms of the score,
-# and embeds. Mondays train a model from scratch. Readers of s3://vectors/shop get the new vectors when
-# they are complete. Begin on a Monday, with a data set named after the Sunday and a model named after
-# the Monday before.
+# Each night adds /logs/DATE.csv to the data set of the night before, and embeds.
+# Mondays train a model from scratch. Readers of s3://vectors/shop get the new vectors when
+# they are complete. Begin on a Monday, with a data set named after the Sunday.
 #
 # The week's Monday (Truncate by 168 hours) is the key of the job and the name of its store. So a retry
 # continues from the newest checkpoint, and the other nights find the job done. A workflow that is
@@ -30,7 +29,6 @@ spec:
         steps:
           - [{name: add, template: add}]
           - [{name: train, template: train}]
-          - [{name: terms, template: terms}]
           - [{name: embed, template: embed}]
       - name: add
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
@@ -71,18 +69,6 @@ spec:
           volumeMounts:
             - {name: jobs, mountPath: /jobs}
             - {name: keys, mountPath: /keys}
-      - name: terms
-        retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
-        container:
-          image: ringleader:0.9.0
-          command: [ringleader]
-          args:
-            - checkpoint
-            - choose-terms
-            - "s3://runs/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
-            - "--previous=s3://runs/shop/{{=sprig.date('2006-01-02', sprig.dateModify('-24h', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime)).Truncate(duration('168h')))}}"
-            - --data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
-          envFrom: [{secretRef: {name: s3-credentials}}]
       - name: embed
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:

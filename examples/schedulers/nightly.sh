@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The daily loop of docs/guides/recommender/daily.md: adds the day to the data set, trains from
-# scratch if the model is a week old, chooses the terms of the score, embeds, and publishes. For cron:
+# scratch if the model is a week old, embeds, and publishes. For cron:
 #
 #   0 3 * * *  SHOP=/srv/shop /srv/ringleader/nightly.sh /srv/shop/job.yaml
 #
@@ -38,6 +38,7 @@ train() {
     --key "nightly-$day" --retry --wait --timeout 20h --cancel-on-exit
 }
 
+# Optional, and only run by name: stored terms take the place of the learned score.
 terms() { ringleader checkpoint choose-terms "$run" --data "$data" --previous "$SHOP/runs/$previous"; }
 
 embed() { ringleader embed "$run" --data "$data" --out "$SHOP/vectors" --full; }
@@ -63,5 +64,5 @@ attempt() {
 if (($# > 2)); then # a scheduler runs the steps, and repeats them
   for step in "${@:3}"; do "$step"; done
 else
-  for step in add train terms embed publish; do attempt $step; done
+  for step in add train embed publish; do attempt $step; done
 fi

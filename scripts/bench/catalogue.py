@@ -2,6 +2,8 @@
 Writes docs/records/catalogue.md.
 
     python catalogue.py --minio BINARY [--before BINARY] [--sizes small,items,users] [--limit 60]
+
+--score measures only the learned score and the requests, and writes that section.
 """
 
 import argparse
@@ -30,6 +32,8 @@ ROOT = Path(__file__).resolve().parents[2]
 SIZES = {"small": (100_000, 100_000), "items": (1_000_000, 100_000), "users": (100_000, 1_000_000)}
 KEY, REQUESTS = "benchmark-only", 200
 MODEL = "s3://bench/run --data s3://bench/data"
+IMPORT = "data import log --vectors vectors --min-item-users 0 --memory 2GB --out s3://bench/{}"
+TRAIN = "local job.yaml --dir run --workers 1 --lanes 1"
 JOB = """what: {data: "s3://bench/data", steps: 60, shards: 4, users_per_shard: 16, model: {preset: tiny}}
 how: {store: "s3://bench/run", deadlines: {hang: 2m, assemble: 10m}}
 """
@@ -98,35 +102,47 @@ def serve(binary: str, *flags: str) -> tuple[list[str], list[set[str]]]:
     return cells, answers
 
 
-def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dict[str, list[str]]:
-    """Returns a cell for each binary, by stage. The last one's results are the next stage's input."""
+def write_inputs(items: int, users: int) -> None:
     # In a process of its own, because a child's peak memory begins at that of its parent.
     subprocess.check_call(
         [sys.executable, Path(__file__).with_name("catalogue_log.py"), str(items), str(users)]
     )
     Path("job.yaml").write_text(JOB)
+
+
+def measure_score(binary: str) -> dict[str, str]:
+    """Starts a server that must fit the learned score, and one that finds it in the cache."""
+    shutil.rmtree("ringleader/scores", ignore_errors=True)
+    (start, candidates, request), exact = serve(binary)
+    (indexed_start, _, indexed_request), found = serve(binary, "--index")
+    recall = np.mean([len(a & b) / len(b) for a, b in zip(found, exact, strict=True)])
+    return {
+        "start of `serve`, with the fit": start,
+        "100 candidates": candidates,
+        "a request": request,
+        "start with `--index`, fit cached": indexed_start,
+        "a request with `--index`": f"{indexed_request}, recall {recall:.3f}",
+    }
+
+
+def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dict[str, list[str]]:
+    """Returns a cell for each binary, by stage. The last one's results are the next stage's input."""
     *earlier, today = binaries
     rows = {}
     for stage, line in {
-        "import": "data import log --vectors vectors --min-item-users 0 --memory 2GB --out s3://bench/{}",
-        "60 steps": "local job.yaml --dir run --workers 1 --lanes 1",
+        "import": IMPORT,
+        "60 steps": TRAIN,
         "`evaluate` with baselines": f"evaluate {MODEL}",
-        "`choose-terms`": f"checkpoint choose-terms {MODEL}",
         "`embed`": f"embed {MODEL} --out {{}}",
     }.items():
         is_compared = stage == "import" or (items == users and stage not in ("60 steps", "`embed`"))
         cells = [run_command(b, line.format("old"), limit) if is_compared else "" for b in earlier]
-        if stage == "`choose-terms`":  # stored days are not scored again
-            shutil.rmtree("objects/bench/run/terms", ignore_errors=True)
         rows[stage] = [*cells, run_command(today, line.format("data"), 0)]
         print(stage, rows[stage], flush=True)
-    served = [serve(binary) for binary in binaries]
-    for i, stage in enumerate(["start of `serve`", "100 candidates", "a request"]):
-        rows[stage] = [cells[i] for cells, _ in served]
-    (start, _, request), found = serve(today, "--index")
-    recall = np.mean([len(a & b) / len(b) for a, b in zip(found, served[-1][1], strict=True)])
-    rows["start with `--index`"] = [*("" for _ in earlier), start]
-    rows["a request with `--index`"] = [*("" for _ in earlier), f"{request}, recall {recall:.3f}"]
+    if earlier:
+        served = [serve(binary)[0] for binary in binaries]
+        for i, stage in enumerate(["start of `serve`, fit cached", "100 candidates", "a request"]):
+            rows[stage] = [cells[i] for cells in served]
     rows["start with `--embeddings`"] = [
         *("" for _ in earlier),
         serve(today, "--embeddings=data")[0][0],
@@ -153,6 +169,13 @@ def compare_search() -> str:
     )
 
 
+def format_table(heads: list[str], rows: dict[str, list[str]]) -> str:
+    rows = {"": heads, "---": ["---"] * len(heads)} | rows
+    table = "\n".join(f"| {' | '.join([name, *cells])} |" for name, cells in rows.items())
+    print(table, flush=True)
+    return table
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--ringleader", default=ROOT / "bin/ringleader", type=Path)
@@ -160,6 +183,7 @@ def main() -> None:
     parser.add_argument("--minio", type=Path, required=True)
     parser.add_argument("--sizes", default=",".join(SIZES))
     parser.add_argument("--limit", type=int, default=60, help="CPU seconds of an earlier command")
+    parser.add_argument("--score", action="store_true", help="only the learned score and requests")
     options, out = parser.parse_args(), ROOT / "docs/records/catalogue.md"
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are ended
     binaries = [str(b.resolve()) for b in (options.before, options.ringleader) if b]
@@ -167,9 +191,11 @@ def main() -> None:
         options.minio.resolve(),
         f"Measured on {datetime.date.today()}: {page.machine()}.",
     )
-    if "small" in options.sizes:
+    if "small" in options.sizes and not options.score:
         with contextlib.chdir(ROOT):
             page.write(out, "search", f"{method} {compare_search()}")
+    heads: list[str] = []
+    scores: dict[str, list[str]] = {}
     for size in options.sizes.split(","):
         with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
             address, chosen = find_address(), binaries[-1:] if size == "users" else binaries
@@ -189,12 +215,20 @@ def main() -> None:
             )
             command = [str(minio), "server", "objects", "--certs-dir=certs", f"--address={address}"]
             with run_server(command, f"http://{address}/minio/health/cluster"):
-                rows = measure_size(*SIZES[size], chosen, options.limit)
-        versions = [subprocess.check_output([b, "version"], text=True).split()[1] for b in chosen]
-        head = {"": [v.partition("+")[0] for v in versions], "---": ["---"] * len(chosen)}
-        table = "\n".join(f"| {' | '.join([k, *cells])} |" for k, cells in (head | rows).items())
-        print(table, flush=True)
-        page.write(out, size, f"{method}\n\n{table}")
+                write_inputs(*SIZES[size])
+                if options.score:
+                    for line in IMPORT.format("data"), TRAIN:
+                        run_command(binaries[-1], line, 0)
+                else:
+                    rows = measure_size(*SIZES[size], chosen, options.limit)
+                    versions = [subprocess.check_output([b, "version"], text=True) for b in chosen]
+                    table = format_table([v.split()[1].partition("+")[0] for v in versions], rows)
+                    page.write(out, size, f"{method}\n\n{table}")
+                for stage, cell in measure_score(binaries[-1]).items():
+                    scores.setdefault(stage, []).append(cell)
+        heads.append("{:,} items, {:,} users".format(*SIZES[size]))
+        load = f"The load average was {os.getloadavg()[1]:.0f}."
+        page.write(out, "score", f"{method} {load}\n\n{format_table(heads, scores)}")
 
 
 if __name__ == "__main__":

@@ -23,6 +23,7 @@ type catalogue struct {
 	interests    map[string][]int32 // the items of each interest
 	meta         dataset.Meta
 	asOfMS       int64
+	presentMS    int64 // asOfMS, unless stray timestamps decide that
 	items        map[string]int32
 	// places where items are shown; nil: the data set has no ranking requests
 	surfaces []string
@@ -43,7 +44,8 @@ func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
 		id, _, interest := d.Item(i)
 		c.items[id], c.interests[interest] = int32(i), append(c.interests[interest], int32(i))
 	}
-	c.popular = scoring.CountPopular(d, asOfMS)
+	c.presentMS = scoring.FindPresent(d, asOfMS)
+	c.popular = scoring.CountPopular(d, c.presentMS)
 	for item := range int32(c.meta.Items) {
 		c.byPopularity = append(c.byPopularity, item)
 	}

@@ -92,7 +92,7 @@ func (w *worker) computeTerms(q *query, items []int32) []float64 {
 			terms[place] += w.popular[item]
 		}
 	} else if known := w.retriever.known; known != nil {
-		known.PredictAmong(items, h, w.timeOf(h)).AddTerms(terms, w.weightsOf(q))
+		known.PredictAmong(items, h, max(w.presentMS, h.TimeMS[len(h.TimeMS)-1])).AddTerms(terms, w.weightsOf(q))
 	}
 	return terms
 }

@@ -141,7 +141,7 @@ func replayJob(ctx context.Context, o *Options, file string) (_ *Log, err error)
 
 // liveDays replays the week before the shown days, and these. Day 0 is the first shown one.
 func (r *replay) liveDays(ctx context.Context) (err error) {
-	m := r.history.all.Meta()
+	m := r.history.all.TrafficSpan()
 	firstMS := (m.LastMS/dayMS - int64(r.Earlier+r.Days)) * dayMS // without a last, partial day
 	if firstMS-2*week*dayMS < m.FirstMS {
 		return exitcode.With(exitcode.Input, fmt.Errorf("the log begins on %s: want two weeks before the first day, %s",
