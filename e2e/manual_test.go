@@ -56,6 +56,14 @@ git init -q && git add . && git -c user.name=Ada -c user.email=ada@example.com c
 grep -e customer -e 2024-03-29 log.csv > day.csv
 echo 'what: {steps: 4, shards: 2, model: {window: 8}}' > job.yaml
 `
+	haveRun = haveDays + `ringleader data import log.csv --out shop --user customer --time ordered_at --item sku
+ringleader local job.yaml --set what.data=shop --dir run
+export PYTHONPATH=$(realpath examples/../python)
+`
+	// Each order is clicked, beside three items of other aisles.
+	haveImpressions = `awk -F, 'NR == 1 {print "user,time,item,click"; next}
+	{for (k = 0; k < 4; k++) print $1 "," $2 ",s" (substr($3, 2) + 5 * k) % 30 "," (k == 0)}' log.csv > shown.csv
+`
 	curlServer = `curl -sS --fail-with-body --retry 100 --retry-delay 1 --retry-connrefused -d '{"user": "c1"}' http://127.0.0.1:7700/v1/recommend
 `
 )
@@ -90,6 +98,11 @@ test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
 		before: haveCluster + haveProject, after: "test -s model.safetensors\ncmp train.py first/train.py\n",
 	},
 	{path: "docs/guides/recommender/data.md", python: pythontest.NumPy, intro: true},
+	{
+		path: "docs/guides/recommender/serving.md", python: pythontest.NumPy,
+		before: haveRun, want: []string{`"items": ?\[`, `\['s\d+', 's\d+', 's\d+'\]`},
+	},
+	{path: "docs/guides/recommender/ranking.md", python: pythontest.NumPy, before: haveImpressions, want: []string{`HIT@3`, `"labels"`}},
 	{
 		path: "docs/guides/recommender/daily.md", python: pythontest.NumPy,
 		before: haveDays, after: curlServer, want: []string{`"items": ?\[`},
