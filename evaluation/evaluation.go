@@ -110,8 +110,8 @@ type Options struct {
 	// CountAllUsers lets the baselines of popularity and of similar items count the held-out users'
 	// actions up to the cut too, as the learned score does. It needs the protocol Window.
 	CountAllUsers bool
-	// SeenUntilMS is TrainedUntilMS for the notes about leaks alone. OtherImport says that the model
-	// was trained on a data set with a split of its own.
+	// SeenUntilMS is TrainedUntilMS for the notes about leaks alone. OtherImport says that the
+	// model was trained on a data set with a split of its own.
 	SeenUntilMS int64
 	OtherImport bool
 	// Terms are the weights that are stored with the model. nil: they are chosen.

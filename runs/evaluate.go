@@ -95,7 +95,7 @@ func (o *EvaluateOptions) addScore(ctx context.Context, opener backends.Opener, 
 		return nil
 	}
 	isLearned, err := score.isLearned(options.Terms, !m.HasLeaveOneOut() && cmp.Or(o.Protocol, evaluation.Window) == evaluation.Window, warn)
-	if isLearned && m.CutMS < m.LastMS && m.HeldoutUsers > 0 { // otherwise Run finds nobody to evaluate
+	if isLearned && m.CutMS < m.LastMS && m.HeldoutUsers > 0 { // or nobody can be evaluated
 		options.Learned, err = newScoreSource(opener, options.Data, m.CutMS).fitScore(ctx, f, *options)
 	}
 	return err

@@ -11,9 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func noError(t testing.TB, err error) {
 	t.Helper()
@@ -253,6 +258,7 @@ func TestStrayTimestampsDecideNoWindow(t *testing.T) {
 }
 
 func TestLearnedSearchFindsTheBestItems(t *testing.T) {
+	slowtest.Mark(t)
 	const dim, count, users = 8, 10, 40
 	s, random := newShop(), rand.New(rand.NewPCG(5, 6))
 	s.users, s.items, s.choose = 200, 6000, func(random *rand.Rand, _, _ int) int { return random.IntN(5000) }

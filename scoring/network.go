@@ -122,7 +122,7 @@ func (n *Network) normalize(t *table, features []float32, first, width int) {
 	}
 }
 
-// inputs has the features of some items, of some users, and of pairs in which the user had the item.
+// inputs has the features of some items and users, and of pairs in which the user had the item.
 type inputs struct {
 	items, users, own []float32
 	pairs             []pair // by row of own

@@ -75,8 +75,8 @@ type Manifest struct {
 	Items    int                    `json:"items"`
 	Files    []checkpoints.FileInfo `json:"files"` // relative to the directory of the generation
 	Volatile Volatile               `json:"volatile"`
-	// Score describes the learned score; nil: there is none. It follows from the identity, and is no
-	// part of it, so that versions before 0.9 find the same name of the generation.
+	// Score describes the learned score; nil: there is none. It follows from the identity, and is
+	// no part of it, so that versions before 0.9 find the same name of the generation.
 	Score *scoring.Summary `json:"score,omitempty"`
 }
 

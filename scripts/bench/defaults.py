@@ -76,7 +76,8 @@ def measure_default(out: Path, data: Path) -> tuple[dict[str, Any], dict[str, An
     rivals["best baseline"] = rows[best] | {
         "names": " / ".join(f"`{name}`" for name in dict.fromkeys([best, new])),
         "new_only": rows[new]["new_only"],
-        "model_minus": rows[best]["model_minus"] | {"new_only": rows[new]["model_minus"]["new_only"]},
+        "model_minus": rows[best]["model_minus"]
+        | {"new_only": rows[new]["model_minus"]["new_only"]},
     }
     return report, rivals
 
