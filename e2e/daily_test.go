@@ -342,7 +342,7 @@ func TestReplay(t *testing.T) {
 	out := mustRun(t, "bench", "replay", s.job, "--days", "2", "--seeds", "1", "--json", "-", "--plot", s.path("plot.svg"))
 	noError(t, json.Unmarshal([]byte(out), &report))
 	l := report.Logs[0]
-	if len(l.Days) != 2 || l.Days[1].Date != shopDay(-1) || len(l.Pooled) != 8 || strings.Count(readFile(t, s.path("plot.svg")), "<polyline") != 14 {
+	if len(l.Days) != 2 || l.Days[1].Date != shopDay(-1) || len(l.Pooled) != 9 || strings.Count(readFile(t, s.path("plot.svg")), "<polyline") != 16 {
 		t.Fatalf("%+v", l)
 	}
 	for _, f := range l.Pooled { // A random order has 1/6, and one that knows the taste 5/6.

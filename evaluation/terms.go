@@ -91,7 +91,7 @@ func chooseUnseen(ctx context.Context, o *Options) (t *scoring.Terms, chosenOn s
 // The towers look a little too good here, because they were trained on the actions of other users
 // in the same window. So the weights of the terms tend to be too low, above all the weight of the
 // trends. Where popularity changes within a day, the towers have learned the window's popular items
-// and the trend would get no weight. The terms are then chosen alone, and scaled by scaleTerms.
+// and the trend would get no weight. scaleTerms then weighs them against the towers.
 func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Terms, err error) {
 	v := newValidation(o)
 	if v == nil {
@@ -103,26 +103,8 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Term
 	}
 	hours := v.chooseTrendHours(catalogue)
 	catalogue = catalogue.For(&scoring.Terms{TrendHours: hours})
-	chooser := e
-	if hours != 0 && o.Protocol == Window && !v.meta.HasLeaveOneOut() {
-		alone := *o
-		alone.OpenTowers = OpenZeroTowers
-		if chooser, err = openEmbedder(ctx, &alone, 0); err != nil {
-			return nil, err
-		}
-		defer func() { err = errors.Join(err, chooser.Close()) }()
-	}
-	towers, err := chooser.searchFor(ctx, v.population, catalogue, nil, recallAt)
-	if err != nil {
-		return nil, err
-	}
-	if err := towers.keepLists(ctx, v.population, v.threads); err != nil {
-		return nil, err
-	}
-	chosen, err := chooseWeights(func(terms []scoring.Terms) (all, newOnly []float64, err error) {
-		return v.measureTerms(ctx, towers, catalogue, terms)
-	})
-	if err == nil && chooser != e {
+	chosen, err := e.chooseFromGrid(ctx, v, catalogue)
+	if err == nil && hours != 0 && o.Protocol == Window && !v.meta.HasLeaveOneOut() {
 		chosen, err = e.scaleTerms(ctx, v, catalogue, chosen)
 	}
 	if err != nil {
@@ -130,6 +112,19 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Term
 	}
 	chosen.TrendHours, chosen.NewOnly.TrendHours = hours, hours
 	return chosen, nil
+}
+
+func (e *embedder) chooseFromGrid(ctx context.Context, v *validation, c *scoring.Catalogue) (*scoring.Terms, error) {
+	towers, err := e.searchFor(ctx, v.population, c, nil, recallAt)
+	if err != nil {
+		return nil, err
+	}
+	if err := towers.keepLists(ctx, v.population, v.threads); err != nil {
+		return nil, err
+	}
+	return chooseWeights(func(terms []scoring.Terms) (all, newOnly []float64, err error) {
+		return v.measureTerms(ctx, towers, c, terms)
+	})
 }
 
 // measureTerms returns the recalls of some settings of the terms, on all and on new targets.

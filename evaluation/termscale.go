@@ -2,6 +2,7 @@ package evaluation
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -12,25 +13,25 @@ import (
 // one lifts the smallest weight of each grid to its limit.
 var termScales = []float64{1024, 256, 64, 16, 4, 2, 1, .5, .25, .0625}
 
-// scaleTerms measures how much the terms, which were chosen without the towers, should weigh beside
-// them. The towers have learned from the training users what became popular in the validation
-// window. The trend gets the same hindsight here, so the towers earn their weight only by what they
-// know about the held-out users.
-func (e *embedder) scaleTerms(ctx context.Context, v *validation, c *scoring.Catalogue, alone *scoring.Terms) (*scoring.Terms, error) {
+// scaleTerms chooses the terms without the towers, and measures how much they should weigh beside
+// them. The last alternative is joint, which was chosen with the towers. These have learned from
+// the training users what became popular in the validation window. The trend gets the same
+// hindsight here, so the towers earn their weight only by what they know about held-out users.
+func (e *embedder) scaleTerms(ctx context.Context, v *validation, c *scoring.Catalogue, joint *scoring.Terms) (*scoring.Terms, error) {
+	zero, err := openEmbedder(ctx, &Options{Data: v.data, OpenTowers: OpenZeroTowers}, 0)
+	if err != nil {
+		return nil, err
+	}
+	alone, err := zero.chooseFromGrid(ctx, v, c)
+	if err := errors.Join(err, zero.Close()); err != nil {
+		return nil, err
+	}
 	hindsight := *c
 	hindsight.Trends = collectTraining(v.data, v.meta.CutMS).countSince(float64(v.meta.CutMS-v.endMS) / dayMS)
 	for item, count := range hindsight.Trends {
 		hindsight.Trends[item] = math.Log1p(count)
 	}
-	var settings []scoring.Terms
-	for _, t := range []*scoring.Terms{alone, alone.NewOnly} {
-		for _, scale := range termScales {
-			settings = append(settings, scoring.Terms{
-				Next: min(scale*t.Next, scoring.MaxNext), Related: min(scale*t.Related, scoring.MaxRelated),
-				Trend: min(scale*t.Trend, scoring.MaxTrend), LeaveOut: t.LeaveOut,
-			})
-		}
-	}
+	settings := slices.Concat(append(listScaled(alone), *joint), append(listScaled(alone.NewOnly), *joint.NewOnly))
 	towers, err := e.searchFor(ctx, v.population, &hindsight, nil, recallAt)
 	if err != nil {
 		return nil, err
@@ -39,10 +40,20 @@ func (e *embedder) scaleTerms(ctx context.Context, v *validation, c *scoring.Cat
 	if err != nil {
 		return nil, err
 	}
-	n := len(termScales)
+	n := len(settings) / 2
 	chosen := settings[v.findFirstNearBest(all[:n])]
 	chosen.NewOnly = &settings[n+v.findFirstNearBest(newOnly[n:])]
 	return &chosen, nil
+}
+
+func listScaled(t *scoring.Terms) (all []scoring.Terms) {
+	for _, scale := range termScales {
+		all = append(all, scoring.Terms{
+			Next: min(scale*t.Next, scoring.MaxNext), Related: min(scale*t.Related, scoring.MaxRelated),
+			Trend: min(scale*t.Trend, scoring.MaxTrend), LeaveOut: t.LeaveOut,
+		})
+	}
+	return all
 }
 
 // findFirstNearBest returns the index of the first recall that is not clearly below the highest.
