@@ -32,9 +32,9 @@ func benchStep() *cobra.Command {
 		Use:   "step",
 		Short: "Time training steps on generated data",
 		Long: `
-A step has the same parts as a step of a gang with one worker: gradients of all
-shards, their sum in fixed point, checks, the update, and hashes. The preset
-peer is a workload that other programs implement too: 16 users of 255 tokens
+Each step does the same work as on a single worker: it computes all shards' gradients,
+adds them in fixed point, checks the result, applies the update and hashes the state.
+The preset peer is a workload that other programs implement too: 16 users of 255 tokens
 with 4096 negatives. The other presets train full windows of generated users.`,
 		Example: "  ringleader bench step --threads 2 --json step.json\n" +
 			"  ringleader bench step --preset small --shards 4",
@@ -50,7 +50,7 @@ with 4096 negatives. The other presets train full windows of generated users.`,
 func addWorkloadFlags(cmd *cobra.Command, o *bench.StepOptions) {
 	f := cmd.Flags()
 	f.StringVar(&o.Preset, "preset", o.Preset, "NAME: workload to measure: "+strings.Join(bench.StepPresets(), ", "))
-	f.StringVar(&o.DType, "dtype", o.DType, "TYPE: precision of matrix products: float32, bfloat16")
+	f.StringVar(&o.DType, "dtype", o.DType, "TYPE: precision of matrix multiplications: float32, bfloat16")
 	f.StringVar(&o.Device, "device", o.Device, "DEVICE: "+backends.DeviceNames)
 	f.IntVar(&o.Shards, "shards", 0, "N: shards of a step (default: one for each thread)")
 	f.IntVar(&o.Users, "users", 0, "N: users of each shard (default: the preset's; peer has 16 in all shards together)")
@@ -62,11 +62,10 @@ func benchCounts() *cobra.Command {
 	o.Threads, o.Opener = 1, opener
 	cmd := &cobra.Command{
 		Use:   "counts",
-		Short: "Count the launches, bytes and products of a training step on a GPU",
+		Short: "Count the launches, bytes and matrix multiplications of a GPU step",
 		Long: `
-The step is that of bench step, with one thread. A launch is a kernel, a fill or
-a product of cuBLASLt, and counts the bytes of each of its tensors once. Counts
-are not times.`,
+This runs the same step as "bench step", on one thread. A launch is a kernel, a fill or
+a cuBLASLt call, and counts each of its tensors' bytes once. Counts are not timings.`,
 		Example: "  ringleader bench counts\n  ringleader bench counts --items 300000 --json counts.json",
 	}
 	addWorkloadFlags(cmd, &o)
@@ -79,8 +78,8 @@ func benchTrain() *cobra.Command {
 		Use:   "train",
 		Short: "Time the first training steps of a job on a data set",
 		Long: `
-The job has the preset's defaults; --set changes fields. The row "input" of the
-report is the drawing of users, windows, positives and negatives. It is measured
+The job has the preset's defaults; --set changes fields. The row "input" of the report
+is the time for sampling users, windows, positives and negatives. It is measured
 separately after each step.`,
 		Example: "  ringleader bench train --data demo-run/data\n" +
 			"  ringleader bench train --data demo-run/data --preset small --set what.shards=4 --json train.json",
@@ -112,8 +111,8 @@ func benchShare() *cobra.Command {
 		Use:   "share",
 		Short: "Measure the data, memory and time that a worker needs before its first step",
 		Long: `
-The worker is one of several with equal shares of a data set. It has no cache of
-an earlier job. The vectors of the items are part of its share.`,
+The worker is one of several with equal shares of a data set. It has no cache of an
+earlier job. Its share includes the item vectors.`,
 		Example: "  ringleader bench share --data s3://logs/shop --workers 8",
 	}
 	cmd.Flags().StringVar(&o.Data, "data", "", "URL: data set (required)")
@@ -149,7 +148,7 @@ and some of the measured one. If they differ too much, the exit code is 1.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.Device, "device", "cpu", "DEVICE: "+backends.DeviceNames)
-	f.StringVar(&o.DType, "dtype", "float32", "TYPE: precision of matrix products: float32, bfloat16")
+	f.StringVar(&o.DType, "dtype", "float32", "TYPE: precision of matrix multiplications: float32, bfloat16")
 	f.IntVar(&o.Users, "users", 128, "N: users of all shards together")
 	f.IntVar(&o.Positions, "positions", 255, "N: positions of each user")
 	f.IntVar(&o.Targets, "targets", 64, "N: positives of each position")
@@ -166,7 +165,7 @@ func benchAllreduce() *cobra.Command {
 	o := bench.AllreduceOptions{Program: version}
 	cmd := &cobra.Command{
 		Use:   "allreduce",
-		Short: "Time sums of float32 vectors over processes on this machine",
+		Short: "Time the all-reduce between processes on this machine",
 		Long: `
 Each member of the ring is a process that makes training steps with one lane and
 a given gradient. The measured time begins with the finished gradient, and ends
@@ -176,8 +175,7 @@ its norm. Each result is compared with the true sum.
 The codec float32 is a baseline that no job can choose: the ring alone, on
 floats, whose sum depends on the number of members.
 
-A round takes as long as its slowest member. CPU seconds are those of all
-members together.`,
+A round takes as long as its slowest member. CPU time is the total for all members.`,
 		Example: "  ringleader bench allreduce --workers 2,3,4 --mib 1,16,64 --codec exact32,float32\n" +
 			"  ringleader bench allreduce --workers 2 --mib 64 --path tcp --json allreduce.json",
 		PreRunE: func(*cobra.Command, []string) error {
@@ -193,7 +191,7 @@ members together.`,
 		"TYPE,...: reductions of a job, or float32 as a baseline: "+strings.Join(bench.CodecNames(), ", "))
 	f.StringVar(&o.Path, "path", bench.RingPaths()[0],
 		"NAME: transport: "+strings.Join(bench.RingPaths(), ", ")+" (auto: as workers of one machine)")
-	f.IntVar(&o.Rounds, "rounds", 9, "N: sums to measure, after one to warm up")
+	f.IntVar(&o.Rounds, "rounds", 9, "N: all-reduces to measure, after one to warm up")
 	f.StringSliceVar(&o.Namespaces, "namespaces", nil,
 		"NAME,...: network namespaces of the members, as on machines of their own (needs root)")
 	cmd.AddCommand(&cobra.Command{
@@ -210,7 +208,7 @@ func benchCheckpoint() *cobra.Command {
 	o := bench.CheckpointOptions{Program: version, Opener: opener}
 	cmd := &cobra.Command{
 		Use:   "checkpoint",
-		Short: "Time the copy, the upload and the reading of checkpoints",
+		Short: "Time how long checkpoints take to copy, upload and read",
 		Long: `
 Training waits while its state is copied. The report shows this pause beside a
 plain copy of as many bytes. The upload includes hashes and conditional writes.
@@ -227,6 +225,6 @@ measurement. scripts/minio.sh installs one and prints its path.`,
 	f.StringVar(&o.Store, "store", "",
 		"URL: store to write to: a path, file:///PATH, s3://BUCKET/PREFIX (default: a new MinIO server)")
 	f.StringVar(&o.MinIO, "minio", os.Getenv(minio.Variable),
-		"FILE: program of a MinIO server to start (default: $"+minio.Variable+")")
+		"FILE: MinIO executable to start (default: $"+minio.Variable+")")
 	return reportCommand(cmd, &o, bench.MeasureCheckpoints)
 }

@@ -15,8 +15,8 @@ func benchServe() *cobra.Command {
 		Use:   "serve",
 		Short: "Send requests to a running server, and time the answers",
 		Long: `
-The load has a request for each user of the data set in turn. The time of a request
-begins when the request is due, also if the clients still wait for earlier answers.`,
+The command sends a request for each user of the data set in turn. Latency is measured
+from when a request is due, even if the clients are still waiting for earlier answers.`,
 		Example: "  ringleader bench serve --data demo-run/data --rate 50,100,200,0",
 	}
 	f := cmd.Flags()

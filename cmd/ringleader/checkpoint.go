@@ -178,7 +178,7 @@ func checkpointDigest() *cobra.Command {
 	var asJSON bool
 	cmd := addRunE(&cobra.Command{
 		Use: "digest RUN", Short: "Compute and print the state digest of a checkpoint",
-		Long:    "Two checkpoints with the same state digest have the same bits.",
+		Long:    "Two checkpoints with the same state digest have identical weights and optimizer state.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		c, err := run.opener.VerifyCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
@@ -196,13 +196,13 @@ func checkpointExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export RUN", Short: "Write the model of a checkpoint to a safetensors file or a directory",
 		Long: `
-The file has all tensors of the model under their names, the frozen ones too.
+The file contains all of the model's tensors by name, including frozen ones.
 
-With --dir, the function export(model, directory) of the job's program writes
-the model in its own way, for example as an adapter of LoRA.
+With --dir, the function export(model, directory) of the job's program writes the model
+in its own way, for example as a LoRA adapter.
 
-With --dir and --data, the directory gets a PinnerFormer, the item vectors and
-the users' histories, for the PyTorch module in ringleader.pinnerformer.`,
+With --dir and --data, the command exports a PinnerFormer, the item vectors and the
+users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 		Example: "  ringleader checkpoint export demo-run/faulted --out model.safetensors\n" +
 			"  ringleader checkpoint export job-abcdefghij --out model.safetensors\n" +
 			"  ringleader checkpoint export run --dir exported --data shop\n" +
@@ -249,9 +249,9 @@ func checkpointImport() *cobra.Command {
 	var jobFile, out string
 	var set []string
 	cmd := &cobra.Command{
-		Use: "import FILE", Short: "Make a checkpoint from the parameters in a safetensors file",
+		Use: "import FILE", Short: "Create a checkpoint from the parameters in a safetensors file",
 		Long: `
-FILE has all parameters of the job's model as float32. "ringleader job params"
+FILE must contain all parameters of the job's model as float32. "ringleader job params"
 lists them. It may also have the other tensors of a program's model.
 
 The checkpoint is at step 0. A job that resumes from it trains all of its steps.`,

@@ -62,14 +62,14 @@ coordinators, and works while a majority of them runs.`,
 
 func (c *coordinatorFlags) registerFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&c.Dir, "data-dir", "", "DIR: log and snapshots of the coordinator (required); an empty directory makes a new coordinator")
+	f.StringVar(&c.Dir, "data-dir", "", "DIR: directory for the Raft log and snapshots (required); an empty directory makes a new coordinator")
 	f.StringVar(&c.Bind, "bind", c.Bind, "HOST:PORT: address to listen on")
 	f.StringVar(&c.Advertise, "advertise", "", "HOST:PORT: address at which others reach this coordinator (default: --bind)")
 	f.StringSliceVar(&c.Peers, "peers", nil, "HOST:PORT,...: all coordinators of a new cluster, including this one (default: this one alone)")
 	f.StringVar(&c.Stores, "stores", "", "URL: place for the stores of jobs without how.store, as in s3://bucket/jobs; the same for all coordinators. It is a security boundary: only below it are jobs kept from reading the stores of other people")
-	f.StringVar(&c.keepEnded, "keep-ended", "", "TIME: delete jobs and their files this long after their end, as in 90d or 12h; of several coordinators, the longest time counts (default: never)")
+	f.StringVar(&c.keepEnded, "keep-ended", "", "TIME: delete jobs and their files this long after their end, as in 90d or 12h; if the coordinators differ, the longest time applies (default: never)")
 	f.BoolVar(&c.join, "join", false, "join a running cluster; --peers names some of its members")
-	f.DurationVar(&c.Raft.Heartbeat, "raft-heartbeat", c.Raft.Heartbeat, "TIME: silence of the leader after which the others elect a new one; choose more for slow networks")
+	f.DurationVar(&c.Raft.Heartbeat, "raft-heartbeat", c.Raft.Heartbeat, "TIME: elect a new leader after this long without hearing from the current one; raise it for slow networks")
 	c.http.registerFlags(f)
 	f.StringVar(&c.encryption, "ring-encryption", "on", "MODE: on or off: whether workers encrypt the gradients that they send to other machines; all coordinators need the same value. "+
 		"Off is for networks where only the cluster can listen and send")

@@ -20,14 +20,14 @@ import (
 func coordinatorRestore() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Make the directory of a new cluster's first coordinator from a backup",
+		Use: "restore FILE", Short: "Restore a backup into the data directory of a new coordinator",
 		Long: `
 Stop all coordinators of the old cluster first. Then start a coordinator on the
 new directory, and more of them on empty directories with --join. Workers reconnect
 automatically, and jobs continue.
 
-A restore undoes all that came after the backup, also revocations of tokens. The
-command says what you must repeat.`,
+A restore undoes everything since the backup, including token revocations. The command
+tells you what to repeat.`,
 		Example: "  ringleader coordinator restore cluster.backup --data-dir /var/lib/ringleader-new",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			backup, err := os.ReadFile(args[0])

@@ -24,7 +24,7 @@ func newDashboard() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dashboard", Short: "See and control jobs in a browser, or over HTTP",
 		Long: `
-The server runs on this machine, with the rights of your token. The link has a key,
+The server runs on this machine, with your token's permissions. The link contains a key,
 so other users of this machine cannot use the server. Programs send the key too:
 
   curl -H "Authorization: Bearer KEY" http://127.0.0.1:PORT/v1/jobs

@@ -30,11 +30,11 @@ func dataImport() *cobra.Command {
 	var sqlFile string
 	cmd := &cobra.Command{
 		Use:   "import SOURCE...",
-		Short: "Make a data set from a log of actions: CSV, JSON lines or Parquet files",
+		Short: "Import an interaction log from CSV, JSON or Parquet files",
 		Long: `
-Each row of the log is an action of a user on an item. SOURCE is a file, a folder,
-or a pattern in quotes, here or at s3://BUCKET/KEY. COLUMN is the name of a column,
-or a DuckDB expression over columns.
+Each row of the log is an action of a user on an item. SOURCE is a file, a folder, or a
+quoted pattern, either local or at s3://BUCKET/KEY. COLUMN is the name of a column, or a
+DuckDB expression over columns.
 
 The command prints its decisions, such as the format of times. "data describe" shows
 these lines again. The import fails if it cannot read a row, unless --skip-bad is set.
@@ -42,9 +42,9 @@ these lines again. The import fails if it cannot read a row, unless --skip-bad i
 Actions after the cut are kept for evaluation. So are all actions of the held-out
 users. Both are chosen here because the item vectors must not depend on them.
 
---split leave-one-out is the protocol of most published tables of next-item models:
-all users train without their last two positives, which are kept for evaluation, and
-actions of one time keep the order of the files.
+--split leave-one-out is the protocol of most published tables of next-item models: all
+users train without their last two positives, which are kept for evaluation, and
+simultaneous actions keep the order of the files.
 
 The same files and options always give the same bytes.`,
 		Example: `  ringleader data import log.csv.gz --out shop --user customer --time ordered_at --item sku \
@@ -88,7 +88,7 @@ The same files and options always give the same bytes.`,
 	f.StringVar((*string)(&o.Split), "split", "time", "NAME: what is kept for evaluation: time (actions after --cut, and held-out users) or leave-one-out (each user's last two positives)")
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC, or end to train on all actions (default: --eval-days before the last action)")
 	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated; 0 is --cut end (default: 14, or without --cut a quarter of a log of less than 56 days)")
-	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: part of the users that is held out for evaluation")
+	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: fraction of the users to hold out for evaluation")
 	f.IntVar(&o.MinItemUsers, "min-item-users", 1, "N: leave out items that fewer users chose; 0 keeps all items of SOURCE, --items and --vectors")
 	return addJSONSwitch(cmd, &asJSON)
 }
@@ -113,7 +113,7 @@ func addLogFlags(cmd *cobra.Command, o *importer.Options, sqlFile *string) {
 	f.StringVar(&o.ItemsCSV, "items-csv", "", "OPTIONS: as --csv, for --items and --vectors (default: --csv, if its delimiter is in the file)")
 	f.StringVar(&o.Items, "items", "", "FILE: file with a row for each item, for the next three flags (default: the SOURCE files)")
 	f.StringVar(&o.ItemID, "item-id", "", "COLUMN: item in --items (default: --item)")
-	f.StringSliceVar(&o.ItemText, "item-text", nil, "COLUMN,...: texts in --items, from which item vectors are made")
+	f.StringSliceVar(&o.ItemText, "item-text", nil, "COLUMN,...: text columns of --items from which to compute item vectors")
 	f.StringVar(&o.Interest, "interest", "", "COLUMN: interest or category in --items")
 	f.StringVar(&o.Vectors, "vectors", "", "FILE: your own item vectors, in the columns id and vector (default: made from text and co-occurrence)")
 	f.BoolVar(&o.AllowFuture, "allow-future", false, "accept times in the future")
@@ -177,11 +177,12 @@ func dataComplete() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "complete FOLDER",
-		Short: "Make a data set of sequences and items that a Spark or SQL job has written",
+		Short: "Complete a data set that a Spark or SQL job has written",
 		Long: `
-Use this command for logs that one machine cannot import. FOLDER has the files
+Use this command for logs that one machine cannot import. FOLDER must contain
 sequences/part-*.parquet, items.parquet, and a dataset.json with the fields that the
-command cannot compute. See docs/guides/recommender/data.md and examples/spark/import.py.
+command cannot compute. See docs/guides/recommender/data.md and
+examples/spark/import.py.
 
 The command counts users and actions, computes the item vectors if FOLDER has none,
 and completes dataset.json. "data import" gives the same digest for the same log.`,
@@ -260,7 +261,7 @@ set what.ranker.user to the --name.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Checkpoint, "checkpoint", "", "RUN: a model of embeddings (required)")
+	f.StringVar(&o.Checkpoint, "checkpoint", "", "RUN: the embedding model (required)")
 	f.StringVar(&o.Name, "name", "pinnerformer", "NAME: name of the new vectors")
 	f.StringVar(&out, "out", "", "URL: the copy: a directory, or s3://BUCKET/PREFIX (required)")
 	addCacheFlag(cmd)
@@ -297,10 +298,10 @@ func dataUpgrade() *cobra.Command {
 	var asJSON bool
 	var out string
 	cmd := &cobra.Command{
-		Use: "upgrade OLD --out NEW", Short: "Copy a data set of an earlier version into the present one",
+		Use: "upgrade OLD --out NEW", Short: "Copy an older data set into the current format",
 		Long: `
-Item vectors, the cut and the held-out users stay, so models that were trained on the
-old data set fit the new one. To import the log again would change all three.`,
+Item vectors, the cut and the held-out users are preserved, so existing models work with
+the copy. Importing the log again would change all three.`,
 		Example: "  ringleader data upgrade shop --out shop-2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			old, err := opener.OpenStore(cmd.Context(), args[0])

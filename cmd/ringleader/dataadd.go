@@ -21,19 +21,19 @@ func dataAdd() *cobra.Command {
 	var sqlFile string
 	cmd := &cobra.Command{
 		Use:   "add DATA [SOURCE...] --out NEW",
-		Short: "Make a data set of an earlier one and the actions of a new day",
+		Short: "Create a data set from an existing one and a new day of actions",
 		Long: `
-Items keep their vectors and new items get vectors of the same space, so a model of
-DATA can read NEW, and be fine-tuned on it with --start-from. A new import would fit
-other vectors. DATA does not change.
+Existing items keep their vectors, and new items are placed in the same space. A model
+trained on DATA can therefore read NEW, or be fine-tuned on it with --start-from. A
+fresh import would compute different vectors. DATA is not modified.
 
 The command reads each SOURCE with the options that the import has stored. A flag
-replaces its option from now on. Data sets of earlier versions and of "data complete"
-store none, so give the flags of the import again.
+overrides the stored option from now on. Data sets from earlier versions or from "data
+complete" store no options, so repeat the import's flags.
 
-Rows that DATA has already count once, and rows of earlier days are sorted in. The
-cut of NEW is its last action, so a job trains on everything. A SOURCE without rows is
-a day without actions.
+Rows that are already in DATA count once, and late rows are inserted in time order. The
+cut of NEW is its last action, so a job trains on everything. A SOURCE without rows is a
+day without actions.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be
 recommended before their first action.`,

@@ -32,21 +32,22 @@ func newDebug() *cobra.Command {
 		Use:   "debug",
 		Short: "Run a program on the terminal, with pdb, or compare it with a plain loop",
 		Long: `
-FILE is the job file. The program gets the job's examples and seeds, one shard after
-the other, and computes the job's bits. breakpoint() works, no deadline applies, and
-nothing is stored.
+FILE is the job file. The program runs one shard at a time with the job's examples and
+seeds, so it gives the same results as the job. breakpoint() works, no deadline applies,
+and nothing is stored.
 
---compare trains the steps twice more, with all examples of a step as one batch, in two
-orders. It lists how far each tensor is from the job's, from the other order's, and
-from its first value. For a trainer of Lightning or Hugging Face the reference is its
-own fit or train, on the job's batches, unless the job begins at a checkpoint.`,
+--compare trains the same steps in a plain loop, with one batch per step, and again with
+the examples in another order. For each tensor, it reports the distance from the job's
+result, between the two orders, and from the initial value. A Lightning or Hugging Face
+trainer is compared with its own fit or train on the job's batches, unless the job
+starts from a checkpoint.`,
 		Example: "  ringleader debug job.yaml --steps 3\n  ringleader debug job.yaml --resume run --pdb\n" +
 			"  ringleader debug job.yaml --compare",
 		RunE: func(cmd *cobra.Command, _ []string) error { return d.debugJob(cmd) },
 	}
 	f := cmd.Flags()
 	addSetFlag(cmd, &d.set)
-	f.StringVar(&d.resume, "resume", "", "RUN: begin at this run's checkpoint; a changed job goes on as a fork")
+	f.StringVar(&d.resume, "resume", "", "RUN: begin at this run's checkpoint; a changed job continues as a fork")
 	f.Int64Var(&d.steps, "steps", 0, fmt.Sprintf("N: train at most this many steps (default: all, or %d with --compare)", comparedSteps))
 	f.BoolVar(&d.pdb, "pdb", false, "open pdb where the program raises an exception")
 	f.BoolVar(&d.compare, "compare", false, "compare the weights with those of a plain loop, or of the program's own trainer")

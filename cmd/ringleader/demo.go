@@ -24,9 +24,9 @@ The data is a year of groceries that 2,456 households bought. The demo
   3. evaluates the model beside baselines,
   4. trains the same job on one worker without faults.
 
-It prints a summary, and writes the whole evaluation to report.txt in --dir.
-The exit code is 1 if the two results differ in a bit, or if the model is not
-better than popularity.
+It prints a summary, and writes the whole evaluation to report.txt in --dir. The exit
+code is 1 if the two results are not identical, or if the model is not better than
+popularity.
 
 With --program, the demo trains a character transformer in PyTorch instead: on two
 workers, one of which is killed, and on one worker.`,

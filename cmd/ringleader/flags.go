@@ -28,8 +28,8 @@ func addCheckpointFlags(cmd *cobra.Command, checkpoint, data *string) {
 func addDeviceFlags(cmd *cobra.Command, o *backends.DeviceOptions) {
 	f := cmd.Flags()
 	f.StringVar(&o.Name, "device", "cpu", "DEVICE: "+backends.DeviceNames)
-	f.StringVar(&o.ISA, "isa", "", "NAME: use no better CPU instructions than these, to get the same bits on different CPUs: avx2, avx512, avx512_bf16, amx (default: the best that the CPU has)")
-	f.BoolVar(&o.OwnProducts, "own-products", false, "multiply on a GPU without cuBLASLt, to get the same bits on different GPUs")
+	f.StringVar(&o.ISA, "isa", "", "NAME: limit the instruction set, to get identical results on different CPUs: avx2, avx512, avx512_bf16, amx (default: the best that the CPU has)")
+	f.BoolVar(&o.OwnProducts, "own-products", false, "multiply on a GPU without cuBLASLt, to get identical results on different GPUs")
 }
 
 // addProgramsFlag is for commands that compute with the network of a checkpoint.

@@ -43,7 +43,7 @@ func jobValidate() *cobra.Command {
 	var set []string
 	cmd := &cobra.Command{
 		Use: "validate FILE", Short: "Check a job file and its data set, and print the job's digest",
-		Long:    "Jobs with the same digest give the same bits on machines of the same numerics class.\nPrograms also need the same modules, packages and examples.",
+		Long:    "Jobs with the same digest give identical weights on machines of the same numerics class.\nPrograms also need the same modules, packages and examples.",
 		Example: "  ringleader job validate job.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			spec, m, err := opener.LoadJob(cmd.Context(), args[0], set)

@@ -27,7 +27,7 @@ type selectionFlags struct {
 func (s *selectionFlags) register(cmd *cobra.Command, check func(client.Selection) error) {
 	f := cmd.Flags()
 	f.StringVar(&s.Sweep, "sweep", "", "KEY: the jobs of the sweep with this key, instead of IDs")
-	f.StringVar(&s.Owner, "owner", "", "NAME: the person whose keys or sweep are meant")
+	f.StringVar(&s.Owner, "owner", "", "NAME: owner of the given keys or sweep")
 	f.BoolVar(&s.dryRun, "dry-run", false, "show what would happen, and change nothing")
 	f.BoolVar(&s.asJSON, "json", false, "print JSON")
 	cmd.Args = func(_ *cobra.Command, args []string) error {
@@ -66,8 +66,8 @@ func nameHolder(owner, queue string) (text string) {
 func jobCancel() *cobra.Command {
 	var chosen selectionFlags
 	cmd := &cobra.Command{
-		Use: "cancel ID...", Short: "End jobs; their checkpoints stay",
-		Long:    "With --owner alone, all jobs of that person end, also if the person is locked out.",
+		Use: "cancel ID...", Short: "Cancel jobs, and keep their checkpoints",
+		Long:    "With --owner alone, the command cancels all of that person's jobs, even if the person is locked out.",
 		Example: "  ringleader job cancel job-abcdefghij\n  ringleader job cancel --sweep tune\n  ringleader job cancel --owner ada --dry-run",
 	}
 	chosen.register(cmd, client.Selection.CheckCancellation)
@@ -102,9 +102,9 @@ func jobDelete() *cobra.Command {
 		Use: "delete ID...", Short: "Delete ended jobs with their checkpoints, curves and logs",
 		Long: `
 This cannot be undone. If one of the jobs cannot be deleted, none is. Only files that
-the jobs have written are removed, and the command names those that stay. A store stays
-if another job or run has it too, or if it is not below the coordinators' --stores. The
-archive of a project goes with its last job.`,
+the jobs have written are removed, and the command names those that stay. A store is
+kept if another job or run also uses it, or if it is outside the coordinators' --stores.
+A project's archive is deleted with the last job that uses it.`,
 		Example: "  ringleader job delete job-abcdefghij\n  ringleader job delete --sweep tune --dry-run",
 	}
 	chosen.register(cmd, client.Selection.Check)

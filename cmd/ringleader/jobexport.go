@@ -23,11 +23,11 @@ func jobExport() *cobra.Command {
 	var server, experiment string
 	var points int
 	cmd := &cobra.Command{
-		Use: "export RUN", Short: "Copy the curves and settings of a run to a tracking server of MLflow",
+		Use: "export RUN", Short: "Copy the curves and settings of a run to an MLflow tracking server",
 		Long: `
-The command can be repeated, also after an error: it continues with the same run of
-the server. $MLFLOW_TRACKING_TOKEN, or $MLFLOW_TRACKING_USERNAME and
-$MLFLOW_TRACKING_PASSWORD, are sent to the server.`,
+You can repeat the command, for example after an error, and it continues the same MLflow
+run. $MLFLOW_TRACKING_TOKEN, or $MLFLOW_TRACKING_USERNAME and $MLFLOW_TRACKING_PASSWORD,
+are sent to the server.`,
 		Example: "  ringleader job export job-abcdefghij --mlflow http://127.0.0.1:5000\n  ringleader job export run --mlflow https://mlflow.example.com --experiment shop",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPoints(points); err != nil {

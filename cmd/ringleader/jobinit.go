@@ -33,20 +33,20 @@ it, and does not run it. Without PROGRAM, the job trains the recommender: a smal
 one for CPUs, or with --device cuda the published PinnerFormer in bfloat16.
 With --data, it has enough steps for at least one epoch over that data set.
 
---from-trainer runs PROGRAM up to its trainer of Lightning or Hugging Face, and writes
-that trainer's batches, length, validations, early stop and best model. PROGRAM has a
-function trainer, or is a script, whose ARGUMENTs come after "--". --nproc and --set
-need --from-trainer.
+--from-trainer runs PROGRAM until it has built its Lightning or Hugging Face trainer,
+and copies the settings for batches, length, validation, early stopping and the best
+model. PROGRAM either defines a function named trainer, or is a script whose ARGUMENTs
+come after "--". --nproc and --set need --from-trainer.
 
-With --project, the folder's Python files travel with the job. Workers install
-the packages of the first of these that exists: uv.lock, PROGRAM.lock,
-pyproject.toml, requirements.txt, the program's inline metadata.
+With --project, the folder's Python files are uploaded with the job. Workers install the
+packages of the first of these that exists: uv.lock, PROGRAM.lock, pyproject.toml,
+requirements.txt, the program's inline metadata.
 
-A step has about 64 examples. Few large shards are faster than many small ones,
-and a job uses at most one worker for each shard. So give --workers the most
+A step has about 64 examples. Few large shards are faster than many small ones, and a
+job uses at most one worker for each shard. Set --workers to the largest number of
 workers that you will use.
 
-The paths in the job file start at the working directory, so save it there.`,
+The paths in the job file are relative to the working directory, so save it there.`,
 		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --workers 2 --project . > job.yaml\n" +
 			"  ringleader job init --from-trainer train.py --nproc 4 > job.yaml\n" +
 			"  ringleader job init --data shop > job.yaml\n  ringleader job init --device cuda > job.yaml",

@@ -25,9 +25,9 @@ func jobLogs() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "logs RUN", Short: "Show what the workers of a job have logged",
 		Long: `
-Each worker keeps its newest MiB in the store of the job. It adds new lines within 2
-seconds, or within 10 once its log is large. A terminal gets short lines, without date,
-job and generation. With --follow, the job's step and loss go to standard error.`,
+Each worker keeps the last MiB of its log in the job's store. It adds new lines within 2
+seconds, or within 10 once its log is large. On a terminal, lines omit the date, job and
+generation. With --follow, the job's step and loss go to standard error.`,
 		Example: "  ringleader job logs job-abcdefghij --follow\n  ringleader job logs s3://bucket/run --worker w-1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			coordinators := cluster.connect()
@@ -66,7 +66,7 @@ job and generation. With --follow, the job's step and loss go to standard error.
 		},
 	}
 	cmd.Flags().StringVar(&only, "worker", "", "NAME: lines of this worker only")
-	cmd.Flags().BoolVar(&follow, "follow", false, "show new lines until the job ends, or until Ctrl-C if RUN is no job")
+	cmd.Flags().BoolVar(&follow, "follow", false, "show new lines until the job ends, or until Ctrl-C if RUN is not a job")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print each line as JSON")
 	cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)

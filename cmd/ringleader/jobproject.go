@@ -75,8 +75,8 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 func jobDownload() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
-		Use: "download ID", Short: "Write the project of a job into a new directory",
-		Long:    "The project has the files that travelled with the job. Its owner and administrators can get it.",
+		Use: "download ID", Short: "Download a job's project into a new directory",
+		Long:    "The project consists of the files that were uploaded with the job. Only the job's owner and administrators can download it.",
 		Example: "  ringleader job download job-abcdefghij --dir study",
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "DIR: new directory for the files (required)")

@@ -34,17 +34,17 @@ func jobSubmit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "submit FILE", Args: cobra.ExactArgs(1), Short: "Submit a job, and print its id",
 		Long: `
-The command opens the job to check it. If this machine lacks Python, a module, the
-data or the run to resume, a worker opens the job, and the command shows its answer.
---resume and --start-from also take the id or key of a job. With --resume you can
-leave out FILE, and the job is the one that the checkpoint stores.
+The command loads the job to check it. If this machine lacks Python, a module, the data
+or the run to resume, a worker does the check instead. --resume and --start-from also
+take the id or key of a job. With --resume you can leave out FILE, and the job is the
+one that the checkpoint stores.
 
 If how.store has checkpoints of the same command, also from another cluster, the job
 continues from the newest one.
 
-With --key, the command can be repeated: a second job with the same key is not
-created, and the id of the first one is printed. If that job has failed or was
-cancelled, --retry continues it from its newest checkpoint.
+With --key, the command is safe to repeat: it prints the existing job's id instead of
+creating a second job. If that job has failed or was cancelled, --retry continues it
+from its newest checkpoint.
 
 With --sweep, the command submits a job for each combination of the values, and
 prints all ids. --key then names the sweep.`,
@@ -77,7 +77,7 @@ prints all ids. --key then names the sweep.`,
 	f.StringVar(&s.key, "key", "", "NAME: unique name of the job, which makes a repeated submission harmless")
 	f.BoolVar(&s.retry, "retry", false, "continue the job with this --key if it has failed or was cancelled")
 	f.BoolVar(&s.onWorker, "open-on-worker", false, "let a worker open the job even if this machine could, for example with other versions of Python's packages")
-	f.BoolVar(&s.dryRun, "dry-run", false, "list the files that would travel with the job, and submit nothing")
+	f.BoolVar(&s.dryRun, "dry-run", false, "list the files that would be uploaded with the job, and submit nothing")
 	addSetFlag(cmd, &s.set)
 	f.StringArrayVar(&s.sweep, "sweep", nil, "FIELD=VALUE,...: submit a job for each value; commas in brackets or quotes belong to the value (repeatable)")
 	f.StringVar(&s.start, "start-from", "", startUsage)

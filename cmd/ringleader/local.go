@@ -34,11 +34,11 @@ func newLocal() *cobra.Command {
 	var l localFlags
 	cmd := &cobra.Command{
 		Use:   "local",
-		Short: "Run a job on coordinators and workers that the command starts",
+		Short: "Run a job on a temporary cluster on this machine",
 		Long: `
-FILE is the job file. With --resume you can leave it out, and the job is the one that the
-checkpoint stores. All processes run on this machine and end with the job. The directory
-of the run then has:
+FILE is the job file. With --resume you can leave it out, and the job is the one that
+the checkpoint stores. All processes run on this machine and end with the job. The run's
+directory then contains:
 
   store/        checkpoints, and curves for TensorBoard, unless the job has a
                 how.store
@@ -47,10 +47,10 @@ of the run then has:
   report.html   speed, generations and faults of the run
   state         running, succeeded, failed or cancelled
 
-If a worker dies, the others go on. If none is left, the workers restart from the
-newest checkpoint, except those that --fault has killed. SIGTERM stores the last
-step. The same command again continues the run, however it has ended. With a
-how.store, it does so even if the directory is lost.
+If a worker dies, the others go on. If none is left, the workers restart from the newest
+checkpoint, except those that --fault has killed. SIGTERM saves a checkpoint of the last
+step. Repeating the command continues the run, no matter how it ended. With a how.store,
+it does so even if the directory is lost.
 
 --fault injects a fault after a step. The workers wait at that step meanwhile.
 "ringleader help faults" lists the faults.
@@ -74,7 +74,7 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 	f.StringVar(&l.Dir, "dir", "", "DIR: directory of the run (required): a new or empty one, that of the same command, or the one that --resume names")
 	f.IntVar(&l.Workers, "workers", 1, "N: workers to start")
 	f.IntVar(&l.Coordinators, "coordinators", 1, "N: coordinators to start: 1, 3 or 5")
-	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: that of a worker)")
+	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: as for ringleader worker)")
 	addSetFlag(cmd, &l.set)
 	f.StringVar(&l.start, "start-from", "", startUsage)
 	f.Int64Var(&l.stopAt, "stop-at", 0, "STEP: stop after this step, with a checkpoint")

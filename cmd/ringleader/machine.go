@@ -47,10 +47,10 @@ func newVersion() *cobra.Command {
 		Use:   "version",
 		Short: "Print the version and the CPU's numerics class",
 		Long: `
-The version is a number, and after a plus the commit of the build.
+The version consists of the release number and, after a plus sign, the commit.
 
-Jobs give the same bits on all machines of one numerics class. "ringleader
-worker --isa" puts different CPUs into one class.`,
+A job gives identical weights on all machines of one numerics class. "ringleader worker
+--isa" puts different CPUs into one class.`,
 		Example: "  ringleader version",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			dev, err := cpu.Open(cpu.Options{})

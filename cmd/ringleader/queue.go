@@ -33,13 +33,13 @@ func queueSet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create or change a queue",
 		Long: `
-What the flags do not name stays as it is. A guarantee or limit of 0 removes it.`,
+Settings that you omit keep their values. To remove a guarantee or limit, set it to 0.`,
 		Example: "  ringleader queue set ads --guarantee cuda=8 --limit cuda=32 --weight 2\n  ringleader queue set ads --share",
 	}
 	f := cmd.Flags()
 	f.StringToIntVar(&guarantee, "guarantee", nil, "DEVICE=N,...: workers with cpu or cuda that the queue gets back from others when its jobs need them")
 	f.StringToIntVar(&limit, "limit", nil, "DEVICE=N,...: maximum number of workers of the queue")
-	f.IntVar(&weight, "weight", 1, "N: share of the other workers, compared with other queues")
+	f.IntVar(&weight, "weight", 1, "N: relative share of the workers beyond the guarantees")
 	f.BoolVar(&share, "share", false, "let the holders of the queue's tokens read and fork all its jobs; --share=false ends that")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if weight < 1 || weight > 1000 {
@@ -128,7 +128,7 @@ func queueDelete() *cobra.Command {
 		Use: "delete NAME", Short: "Delete a queue whose jobs have all ended, with its secrets",
 		Example: "  ringleader queue delete ads --dry-run\n  ringleader queue delete ads",
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "name the secrets that would go, and change nothing")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the secrets that would be deleted, and change nothing")
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		secrets, err := cl.ListQueueSecrets(ctx, args[0])
 		deleted := "would delete"

@@ -75,7 +75,7 @@ used again.`,
 	f.StringVar(&o.JobFile, "job", "", "FILE: base job (default: the data set's example job, else a small job)")
 	addSetFlag(cmd, &o.Set)
 	f.StringVar(&o.Dir, "dir", "", "DIR: directory of the runs (required)")
-	f.IntVar(&o.Seeds, "seeds", 3, "N: trainings of each arm; the first seed is the base job's")
+	f.IntVar(&o.Seeds, "seeds", 3, "N: training runs for each arm; the first seed is the base job's")
 	f.Int64Var(&o.Steps, "steps", 0, "N: steps of each run (default: the base job's); for the table ranking, of the model that makes the embeddings")
 	f.IntVar(&o.Workers, "workers", 1, "N: workers of each run, and threads of each evaluation")
 	f.IntVar(&o.Parallel, "parallel", 1, "N: runs at the same time")

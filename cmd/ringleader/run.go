@@ -41,15 +41,15 @@ func newRun() *cobra.Command {
 	var r runFlags
 	cmd := &cobra.Command{
 		Use:   "run SCRIPT [ARGUMENT...]",
-		Short: "Train a script of Lightning or Hugging Face",
+		Short: "Train a Lightning or Hugging Face script",
 		Long: `
 The script runs as with python3. Its call of Trainer.fit or Trainer.train becomes
 a job, which has the trainer's batches, hooks and validations. Each worker runs the
 script up to that call. The code after it runs once, with the trained model.
 
-Flags of this command come before SCRIPT. The same command again resumes the run.
-The directory of the run has job.yaml, which "ringleader job submit" takes, and all
-that "ringleader local" leaves.
+Put this command's flags before SCRIPT. Repeating the command resumes the run. The run's
+directory contains the same files as with "ringleader local", and a job.yaml for
+"ringleader job submit".
 
 --resume takes another run, such as a job of a cluster. If its training is complete,
 only the code after fit or train is left to run, and you may have edited the script.`,
@@ -64,8 +64,8 @@ only the code after fit or train is left to run, and you may have edited the scr
 	f.SetInterspersed(false)
 	r.registerFlags(cmd)
 	f.StringVar(&l.Dir, "dir", "ringleader-run", "DIR: directory of the run")
-	f.IntVar(&l.Workers, "workers", 0, "N: workers to start, which changes no bit (default: one for each process of the trainer)")
-	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: that of a worker)")
+	f.IntVar(&l.Workers, "workers", 0, "N: workers to start, which does not affect the weights (default: one for each process of the trainer)")
+	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: as for ringleader worker)")
 	f.StringArrayVar(&l.faults, "fault", nil, "FAULT: inject a fault, such as kill:worker:1@20 (repeatable)")
 	addResumeFlags(cmd, &l.Resume, &l.Fork, &l.Names.FromScratch)
 	l.cluster.registerFlags(cmd)

@@ -25,12 +25,12 @@ func runsCompare() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "compare RUN...", Short: "Show runs side by side, or rank the jobs of a sweep",
 		Long: `
-The columns have the scores, the cost, the settings that differ, and the loss. Worker
-hours are the time of all steps, each times its workers. The loss is a mean over a
-hundredth of the run. The JSON also has the curves.
+The columns show the scores, the cost, the settings that differ, and the loss. Worker
+hours add up each step's duration multiplied by its number of workers. The loss is a
+mean over a hundredth of the run. The JSON also has the curves.
 
-With --sweep, each job is a row. The best value of the jobs' metric ranks them, or
-else the loss of their last step.`,
+With --sweep, each job is a row. Jobs are ranked by the best value of their metric, or
+by their final loss if they have none.`,
 		Example: "  ringleader runs compare run-a run-b\n  ringleader runs compare s3://bucket/run job-abcdefghij --json\n" +
 			"  ringleader runs compare --sweep tune",
 		Args: func(_ *cobra.Command, args []string) error {
@@ -73,7 +73,7 @@ else the loss of their last step.`,
 }
 
 func addPointsFlag(cmd *cobra.Command, points *int, preset int) {
-	cmd.Flags().IntVar(points, "points", preset, "N: at most this many points of each curve; the lowest and the highest of each part stay")
+	cmd.Flags().IntVar(points, "points", preset, "N: at most this many points of each curve; each interval's minimum and maximum are kept")
 }
 
 func checkPoints(points int) error {

@@ -36,8 +36,8 @@ func secretSet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create or replace a secret, with the value from standard input",
 		Long: `
-In a terminal, the command asks for one line and does not show it. A value of one
-line loses its line break. Programs that already run keep the old value.`,
+In a terminal, the command asks for one line and does not show it. The trailing newline
+of a single-line value is removed. Running programs keep the old value.`,
 		Example: "  ringleader secret set HF_TOKEN\n  ringleader secret set UV_INDEX_CORP_PASSWORD --queue ads < password.txt",
 	}
 	addHolderFlags(cmd, &req.Person, &req.Queue)
@@ -117,7 +117,7 @@ func secretDelete() *cobra.Command {
 	var req rpcpb.DeleteSecretRequest
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a secret",
-		Long:    "Programs that already run keep the value. No further worker can open a job that needs it.",
+		Long:    "Running programs keep the value. No further worker can open a job that needs it.",
 		Example: "  ringleader secret delete HF_TOKEN",
 	}
 	addHolderFlags(cmd, &req.Person, &req.Queue)

@@ -13,7 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
-const startUsage = "RUN: take the first weights from this run or checkpoint; the job begins at step 0, with a schedule of its own"
+const startUsage = "RUN: take the initial weights from this run or checkpoint; the job begins at step 0, with a new schedule"
 
 // appendStart appends the assignment of --start-from. Unlike a path in the job file, its path
 // starts at the working directory.

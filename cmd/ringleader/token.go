@@ -81,7 +81,7 @@ does not expire. To revoke it, change the cluster key.`,
 	}
 	cmd.Flags().StringVar(&f.role, "role", "", "ROLE: viewer, submitter, admin or worker (required)")
 	cmd.Flags().StringVar(&f.name, "name", "", "NAME: who uses the token; owner of the submitted jobs")
-	cmd.Flags().StringVar(&f.queue, "queue", "", "NAME: queue of all jobs that are submitted with the token (default: what how.queue says)")
+	cmd.Flags().StringVar(&f.queue, "queue", "", "NAME: queue of all jobs that are submitted with the token (default: each job's how.queue)")
 	cmd.Flags().DurationVar(&f.validFor, "for", defaultValidity, "TIME: how long the token is valid, at most 17520h (two years)")
 	cmd.Flags().StringVar(&f.tlsDir, "tls-dir", "", "DIR: write the token as TLS files, for gRPC programs in other languages")
 	f.cluster.registerToken(cmd)
@@ -162,8 +162,8 @@ func tokenShow() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "Describe the secrets in a token file, without showing them",
 		Long: `
-Keys and tokens of one cluster have the same fingerprint. Of several secrets, the
-first is used, and all are accepted.`,
+Keys and tokens of one cluster have the same fingerprint. If the file has several
+secrets, the first is used, and all are accepted.`,
 		Example: "  ringleader token show --token-file ci.token",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			keys, err := cluster.openKeys(nil)

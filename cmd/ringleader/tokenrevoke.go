@@ -23,10 +23,10 @@ func tokenRevoke() *cobra.Command {
 		Use: "revoke [TOKEN]", Short: "Revoke a token, or lock a person out",
 		Long: `
 TOKEN is the first column of ringleader token list, or a token file. The token is
-refused from then on, also on open connections.
+refused from then on, even on open connections.
 
---name refuses all tokens with that name, also those that are issued later, until
-"ringleader token admit". The person's jobs go on.`,
+--name refuses all tokens with that name, including ones issued later, until "ringleader
+token admit". The person's jobs keep running.`,
 		Example: "  ringleader token revoke K3QW7ZPA2M4B\n  ringleader token revoke ci.token\n  ringleader token revoke --name sam",
 		Args:    cobra.MaximumNArgs(1),
 		PreRunE: func(_ *cobra.Command, args []string) (err error) {
@@ -77,7 +77,7 @@ func tokenAdmit() *cobra.Command {
 	return clusterCommand(&cobra.Command{
 		Use: "admit NAME", Short: "Admit a person who was locked out",
 		Long: `
-All tokens with this name work again, also the earlier ones, unless they have expired
+All tokens with this name work again, including earlier ones, unless they have expired
 or were revoked one by one. If one of them is lost, give the person another name.`,
 		Example: "  ringleader token admit sam",
 	}, nil, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {

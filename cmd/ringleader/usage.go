@@ -21,8 +21,8 @@ func newUsage() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "usage", Short: "Show device hours by day, person and queue",
 		Long: `
-A worker counts while it is a member of a job's gang. Days are those of UTC.
-The hours stay when their jobs are deleted.`,
+A worker counts while it is a member of a job's gang. Days are in UTC. Deleting a job
+does not remove its hours.`,
 		Example: "  ringleader usage\n  ringleader usage --from 2026-03-01 --until 2026-03-31 --by queue",
 		PreRunE: func(*cobra.Command, []string) error {
 			if err := q.Check(); err != nil {

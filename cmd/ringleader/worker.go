@@ -113,7 +113,7 @@ After "ringleader worker drain", a worker that is started again with the same
 
 func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&w.dir, "dir", "", "DIR: name and caches of the worker (required)")
+	f.StringVar(&w.dir, "dir", "", "DIR: directory for the worker's name and caches (required)")
 	f.StringVar(&w.cache, "cache", "", "DIR: caches of data sets and environments, which workers of one machine may share (default: --dir)")
 	f.Int64Var(&w.cacheGiB, "cache-size", 0, "GIB: remove unused data sets above this size, and environments likewise (default: half and a quarter of the disk)")
 	f.DurationVar(&w.cacheAge, "cache-age", 7*24*time.Hour, "DURATION: remove data sets from the cache that were not used for this long")
@@ -127,7 +127,7 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f.StringVar(&w.advertise, "advertise", "", "HOST:PORT: address at which other workers reach this one (default: the address of --bind)")
 	f.StringArrayVar(&w.labels, "label", nil, "NAME=VALUE: label for jobs that choose workers with how.where; workers with equal rack=... are neighbours in a ring (repeatable)")
 	addIgnoredInsecure(f)
-	f.StringArrayVar(&w.allow, "allow-store", nil, "STORE: train only jobs whose store and data set lie below this path or s3:// URL (repeatable; default: all)")
+	f.StringArrayVar(&w.allow, "allow-store", nil, "STORE: train only jobs whose store and data set are below this path or s3:// URL (repeatable; default: all)")
 	w.metrics.registerFlags(f)
 	addLogFormat(cmd)
 	f.BoolVar(&w.programs, "allow-programs", false, "train jobs with a what.program, and so run the submitters' code")

@@ -43,9 +43,9 @@ func workerDrain() *cobra.Command {
 The gang continues without the worker and loses no step. If the gang becomes
 smaller than how.workers.min, the job waits for another worker.
 
-The command ends when the worker has left the cluster. If a supervisor starts
-the worker again, it stays drained until "ringleader worker undrain".
-SIGTERM to the worker's process also lets it leave, and is not remembered.`,
+The command ends when the worker has left the cluster. If a supervisor starts the worker
+again, it stays drained until "ringleader worker undrain". SIGTERM also stops a worker
+gracefully, but lets it rejoin after a restart.`,
 		Example: "  ringleader worker drain w-abcdefghij",
 	}, listAttachedWorkers, drainWorker)
 }
@@ -77,8 +77,8 @@ func workerUndrain() *cobra.Command {
 	return clusterCommand(&cobra.Command{
 		Use: "undrain ID", Short: "Let a drained worker work again",
 		Long: `
-The worker must run: a supervisor has started it again, and "worker list" shows
-it as drained. The command ends when the worker has joined the cluster.
+The worker must be running, and shown as drained by "worker list". The command ends when
+the worker has joined the cluster.
 
 Removing the file "drained" in the worker's --dir does the same.`,
 		Example: "  ringleader worker undrain w-abcdefghij",

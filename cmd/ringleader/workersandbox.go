@@ -22,8 +22,8 @@ type sandboxFlags struct {
 
 func (s *sandboxFlags) registerFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.mode, "sandbox", "auto",
-		"MODE: hide the worker's secrets and other jobs' files from programs: auto (warn if the kernel cannot), on (refuse to start then), off")
-	f.StringArrayVar(&s.hide, "sandbox-hide", nil, "PATH: further file or folder that programs can neither read nor change (repeatable)")
+		"MODE: hide the worker's secrets and other jobs' files from programs: auto (warn if the kernel cannot), on (refuse to start if it cannot), off")
+	f.StringArrayVar(&s.hide, "sandbox-hide", nil, "PATH: additional file or folder that programs can neither read nor change (repeatable)")
 	f.StringArrayVar(&s.allow, "sandbox-allow", nil, "PATH: file or folder below a hidden one that programs may read and change (repeatable)")
 }
 
