@@ -13,7 +13,7 @@ import (
 )
 
 func newBench() *cobra.Command {
-	return newGroup("bench", "Measure training steps, sums, checkpoints, recovery and servers on this machine", "",
+	return newGroup("bench", "Measure training steps, the all-reduce, checkpoints, recovery and servers", "",
 		"  ringleader bench step\n  ringleader bench train --data demo-run/data",
 		benchStep(), benchCounts(), benchTrain(), benchImport(), benchShare(), benchLoss(), benchAllreduce(),
 		benchCheckpoint(), benchRecovery(), benchReplay(), benchSchedule(), benchServe(), benchPlacements())

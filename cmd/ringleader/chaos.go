@@ -24,7 +24,7 @@ The command trains a small job on one worker without faults. Then it trains the
 same job on clusters of %d coordinators and several workers, each with up to %d
 faults of "ringleader local --fault". Each of these runs must
 
-  - end with the same bits,
+  - end with the same weights,
   - have trained exactly the users that the job asks for,
   - have undamaged checkpoints,
   - leave no process, port, file or goroutine behind.

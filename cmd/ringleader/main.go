@@ -138,7 +138,7 @@ func exitCode(ctx context.Context, err error) int {
 
 func newRoot() *cobra.Command {
 	root := newGroup("ringleader", "Train neural networks on an elastic gang of workers", `
-The bits of the result depend on the job, never on the cluster: they are the same
+The weights depend on the job, never on the cluster: they are the same
 on any number of workers, through failures, joins and restarts.`,
 		"  ringleader demo\n  ringleader local job.yaml --dir run --workers 2\n  ringleader job submit job.yaml --wait")
 	cobra.EnableCommandSorting = false // the help lists commands in the order of their definition

@@ -150,10 +150,8 @@ def step_table(runs):
     for run in runs:
         lines.append("| " + " | ".join([run.label, *(ratio(run, first, lambda r: r[key]) for key in ("step_s_median", "cpu_s", "peak_rss_mib"))]) + " |")
     middle = lambda f: statistics.median(f(r) for r in first.results)
-    products = ", ".join(f"{statistics.median(r['matmul_s'] / r['step_s_median'] for r in run.results):.2f} in {run.results[0]['dtype']}"
-                         for run in runs if "matmul_s" in run.results[0])
     lines += ["", f"1.00 is {middle(lambda r: r['step_s_median']):.3f} s a step, {middle(lambda r: r['peak_rss_mib']):.0f} MiB, "
-              f"{middle(lambda r: r['tokens_per_s']):.0f} tokens/s, {middle(lambda r: r['gflops']):.1f} GFLOP/s. Timed alone, the matrix products take this part of a step's time: {products}."]
+              f"{middle(lambda r: r['tokens_per_s']):.0f} tokens/s, {middle(lambda r: r['gflops']):.1f} GFLOP/s."]
     return lines
 
 
@@ -178,10 +176,10 @@ def section(groups, facts):
     classes = sorted({r["class"] for r in every if "class" in r})
     lines = [f"Measured on {facts['date']}: {facts['machine']}; {facts['threads']} threads; {', '.join(programs)}; numerics class {', '.join(classes)}. "
              f"Medians of {facts['rounds']} interleaved rounds, in parentheses the range; load of the machine before the first: {facts['load']:.2f}."
-             + (f" Left out: {'; '.join(facts['left_out'])}." if facts.get("left_out") else ""), ""]
+             + (f" Variants skipped: {len(facts['left_out'])}." if facts.get("left_out") else ""), ""]
     groups = dict(groups)
     if step := groups.pop(STEP, None):
-        lines += ["### Step on made-up data", "", *step_table(step), ""]
+        lines += ["### Step on synthetic data", "", *step_table(step), ""]
     if groups:
         lines += ["### Training on data sets", "", "Time of a token; peak memory.", "", *train_table(groups)]
     return "\n".join(lines)
