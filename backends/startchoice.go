@@ -172,7 +172,10 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 		if !s.namesStore || i < 0 || s.Fork || s.FromScratch {
 			origin.Source = o.peekSource(ctx, start.URL)
 		} else if known := s.stored[i].origin; known != nil {
-			origin = *known
+			// The submitter of a repeated request has replaced its source by this checkpoint.
+			if origin = *known; s.Attempt == nil && known.Resume == s.ResumeName {
+				origin.Kept = s.listResults(known.RunNumber())
+			}
 		} else {
 			start.Origin = nil // resuming a run does not reveal where it began
 		}

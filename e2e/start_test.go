@@ -193,9 +193,14 @@ func TestContinuingKeepsAnEarlierResult(t *testing.T) {
 	t.Parallel()
 	file, d := writeJob(t, 12), startCoordinator(t)
 	d.startWorker("w", "cpu")
-	for _, command := range [][]string{{"local", file, "--dir", t.TempDir()}, append([]string{"job", "submit", file, "--wait"}, d.flags...)} {
+	source, _ := runLocal(t, file, "--set=what.steps=1")
+	submit := slices.Concat([]string{"job", "submit", file, "--wait"}, d.flags)
+	for i, command := range [][]string{{"local", file, "--dir", t.TempDir()}, submit, submit} {
 		top := t.TempDir()
 		flags := setFlags([]string{"how.store=" + top + "/store", "how.checkpoint.every=2", "how.checkpoint.keep=2"})
+		if i == 2 {
+			flags = append(flags, "--resume", source, "--fork")
+		}
 		runLocal(t, file, append(flags, "--stop-at=3")...)
 		mustRun(t, append(command, flags...)...)
 		if steps := listSteps(t, top); len(steps) != 3 || steps[0] != 3 {

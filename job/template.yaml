@@ -3,11 +3,11 @@
 # the lines with a # in front show. docs/reference/job-file.md describes every field.
 name: retail
 
-# What determines the bits of the result. With any other value here, this is another job with another digest.
+# These settings determine the weights. With any other value here, this is another job with another digest.
 what:
   data: data/retail            # a folder that `ringleader data import` has written
   # program: {file: train.py}  # trains your own network, in the place of data, model, loss and negatives (docs/guides/trainer/programs.md)
-  # With {file: train.py, project: ., environment: uv.lock}, its modules and packages travel too (docs/guides/trainer/projects.md).
+  # With {file: train.py, project: ., environment: uv.lock}, its modules and packages are uploaded too (docs/guides/trainer/projects.md).
   # data_digest: ...           # digest of the data set's content; filled in when the job is submitted
   seed: 1
   steps: 300                   # optimizer updates, or:
@@ -71,12 +71,12 @@ what:
   #   clip: 1                  # global norm of the gradient; 0 = none
   #   groups: []               # other values for some parameters: [{params: "*.bias", lr: 0.01, weight_decay: 0}]
 
-  # precision: float32         # of the operands of matrix products. bfloat16 is faster if the processor has instructions
+  # precision: float32         # of the operands of matrix multiplications. bfloat16 is faster if the processor has instructions
   #                            # for it (AVX512-BF16, AMX). Sums, parameters and moments are always float32
   reduction: exact32           # integers in which gradients are summed: 4 bytes a parameter. exact24 sends 3,
                                # exact16 has 2, and exact64, the default, has 8
   # mixed: refuse              # or allow: workers whose results differ in the last bits, such as CPUs and GPUs
-  # isa: avx2                  # limit of the CPU instruction set, so that different machines compute the same bits:
+  # isa: avx2                  # limit of the CPU instruction set, so that different machines give identical results:
   #                            # avx2, avx512, avx512_bf16, amx; by default there is no limit
 
 # How says where the job runs, and with which resources. It does not affect the weights, unless

@@ -3,16 +3,16 @@
 # further fields, and docs/reference/job-file.md describes all.
 name: {{scalar .Name}}
 
-# What determines the bits of the result. Another value here makes another job.
+# These settings determine the weights. Another value here makes another job.
 what:
   program:
     file: {{scalar .File}}
 {{- if .Project}}
-    # All *.py files below this folder travel with the job.
+    # All *.py files below this folder are uploaded with the job.
     project: {{scalar .Project}}
-    # include: [configs]   # further files and folders that travel
+    # include: [configs]   # further files and folders to upload
 {{- else}}
-    # project: .           # all *.py files below this folder travel with the job
+    # project: .           # all *.py files below this folder are uploaded with the job
 {{- end}}
 {{- if .Environment}}
     # Workers install these packages with uv.

@@ -3,7 +3,7 @@
 # further fields, and docs/reference/job-file.md describes all.
 name: retail
 
-# What determines the bits of the result. Another value here makes another job.
+# These settings determine the weights. Another value here makes another job.
 what:
   data: data/retail        # a folder that `ringleader data import` has written
   seed: 1
@@ -17,7 +17,7 @@ what:
     newest_weight: auto    # the position that is served has half of a user's weight
   negatives:
     min_unmasked: 0.5      # a user's own items are negatives if they make up most of the draws
-  precision: bfloat16      # matrix products use tensor cores; parameters and sums stay float32
+  precision: bfloat16      # matrix multiplications use tensor cores; parameters and sums stay float32
   reduction: exact32       # copies and sends half the bytes of exact64; exact24 sends a quarter less again
 
 # Where the job runs, and with which resources. No bit of the result changes.

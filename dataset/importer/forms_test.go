@@ -116,7 +116,7 @@ func TestFormsOfVectors(t *testing.T) {
 		return o
 	}
 	json := strings.Fields(strings.Repeat("[%g,%g,%g] ", 7))
-	printed := withVectors("[ %g  %g\n %g ]", "{%g,%g,%g}", "%g %g %g", "%g|%g|%g", "tensor([%g, %g,\n %g])",
+	printed := withVectors("[ %g  %g\n %g ]", "{%g,%g,%g}", "%g %g %g", "%g|%g|%g", "tensor([%g, %g,\n %g], device='cuda:0', grad_fn=<DivBackward0>)",
 		"array([%g, %g, %g], dtype=float32)", "[np.float32(%g), np.float32(%g), np.float32(%g)]")
 	if imported(t, printed).Meta().Digest != imported(t, withVectors(json...)).Meta().Digest {
 		t.Error("printed vectors give another data set than JSON")

@@ -10,10 +10,10 @@ import (
 // findTraffic returns the span of the traffic in the table actions, and reports strays.
 func (db *database) findTraffic(ctx context.Context, o *Options) (dataset.TrafficSpan, error) {
 	var traffic dataset.Traffic
-	var first, last, n int64
-	query := fmt.Sprint("SELECT min(t), max(t), count(*) FROM actions GROUP BY t // ", dataset.TrafficSlotMS)
-	err := db.queryRows(ctx, query, []any{&first, &last, &n}, func() error {
-		traffic.AddSlot(first, last, n)
+	var slot dataset.TrafficSlot
+	query := fmt.Sprint("SELECT min(t), max(t), count(*), if(min(u) = max(u), min(u), '') FROM actions GROUP BY t // ", dataset.TrafficSlotMS)
+	err := db.queryRows(ctx, query, []any{&slot.FirstMS, &slot.LastMS, &slot.Actions, &slot.User}, func() error {
+		traffic.AddSlot(slot)
 		return nil
 	})
 	span := traffic.Span()
@@ -31,10 +31,10 @@ func (db *database) findTraffic(ctx context.Context, o *Options) (dataset.Traffi
 func (g *growth) findTrafficEnd(ctx context.Context, added []action, lastMS int64) (int64, error) {
 	var traffic dataset.Traffic
 	for i := range added {
-		traffic.Add(added[i].timeMS)
+		traffic.Add(added[i].user, added[i].timeMS)
 	}
 	err := g.old.EachUser(ctx, func(s dataset.Sequence) error {
-		traffic.Add(s.TimeMS...)
+		traffic.Add(s.ID, s.TimeMS...)
 		return nil
 	})
 	span := traffic.Span()

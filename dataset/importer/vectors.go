@@ -84,7 +84,7 @@ func vectorSQL(c column) string {
 		return plain
 	}
 	inner := fmt.Sprintf(`regexp_replace(regexp_replace(%s, 'np\.float[0-9]+\(([^)]*)\)', '\1', 'g'),
-		'^\s*(array|tensor)?[\s(\[{]*|[\s\]}]*(,\s*dtype=[\w.]+)?[\s)]*$', '', 'g')`, quoteName(c.name))
+		'^\s*(array|tensor)?[\s(\[{]*|[\s\]}]*(,\s*\w+=[^,]+)*[\s)]*$', '', 'g')`, quoteName(c.name))
 	printed := fmt.Sprintf(`TRY_CAST(CASE WHEN contains(%[1]s, ',') THEN regexp_split_to_array(%[1]s, '\s*,\s*')
 		ELSE regexp_split_to_array(%[1]s, '\s*[;|]\s*|\s+') END AS FLOAT[])`, inner)
 	// The lambdas convert each text only once.
@@ -194,7 +194,7 @@ func unboxVector(row []float32, list []any) error {
 	for c, value := range list {
 		x, ok := value.(float32)
 		if !ok {
-			return errors.New("has a value that is missing or no number: want finite numbers, as in [0.5, -1]; " +
+			return errors.New("has a value that is missing or no number: want finite numbers with decimal points, as in [0.5, -1]; " +
 				"NumPy shortens a long array with ..., so write vector.tolist(), or Parquet")
 		}
 		if row[c] = x; math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {

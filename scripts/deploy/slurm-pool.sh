@@ -54,7 +54,7 @@ kill $coordinator && wait $coordinator
 ! run_pool || die "pool.sh succeeds without a leader"
 [ "$(count_pool)" = 3 ] || die "pool.sh has changed the pool without a leader"
 start_coordinator
-ringleader job pause pooled
+ringleader job pause pooled --wait # until then, a new leader still expects the former gang
 want_pool 0 "for a paused job"
 ringleader job resume pooled
 want_pool 3 "after the pause"
