@@ -32,7 +32,7 @@ overrides the stored option from now on. Data sets from earlier versions or from
 complete" store no options, so repeat the import's flags.
 
 Rows that are already in DATA count once, and late rows are inserted in time order. The
-cut of NEW is its last action, so a job trains on everything. A SOURCE without rows is a
+cut of NEW is where its traffic ends, so a job trains on everything. A SOURCE without rows is a
 day without actions.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be
