@@ -101,7 +101,10 @@ def test_python_gives_the_lists_of_serve(shop: Shop, flags: str) -> None:
                 compare(ask(user=user, skip_seen=new_only), scores)
             assert ask(user=user, candidates=shop.items, count=10) == ask(user=user)
         with pytest.warns(UserWarning, match="falls back to recent popularity"):
-            compare(ask(actions=[{"item": "unknown", "action": "buy"}]), shop.score.score_items(None, []))
+            compare(
+                ask(actions=[{"item": "unknown", "action": "buy"}]),
+                shop.score.score_items(None, []),
+            )
 
 
 def test_evaluate_measures_the_lists_of_serve(shop: Shop) -> None:

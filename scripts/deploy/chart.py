@@ -186,7 +186,11 @@ def check_on_demand() -> None:
         assert o["apiVersion"] == "keda.sh/" + version["name"]
         jsonschema.validate(o, close_schema(version["schema"]["openAPIV3Schema"]))
     # kubernetes-validate does not know KEDA's kinds, so it gets the Job that KEDA would create.
-    job = scaled | {"apiVersion": "batch/v1", "kind": "Job", "spec": scaled["spec"]["jobTargetRef"]}
+    job: dict[str, Any] = scaled | {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "spec": scaled["spec"]["jobTargetRef"],
+    }
     Path(directory, "demand.yaml").write_text(yaml.safe_dump_all([job, *release.values()]))
 
     for workload in job, release["Deployment/worker-cpu"]:
