@@ -74,7 +74,7 @@ func (p *simPool) borrowWorker(limit time.Duration) {
 	p.startWorker(w)
 }
 
-// listBorrowed returns the workers of the pool, and those of them that are in no gang.
+// listBorrowed returns all workers of the pool, and separately the idle ones.
 func (p *simPool) listBorrowed() (all, idle []string) {
 	for _, w := range p.workers {
 		if w.Label["pool"] != "" {

@@ -12,8 +12,8 @@ import (
 // job may still train on a ring that avoids the broken paths. That is the last resort, since such a
 // gang may not survive the loss of a machine.
 
-// settleForRing cuts a job off from all workers but those of one ring of how.workers.min, and
-// reports whether it did. out has the workers that the best side leaves out.
+// settleForRing restricts a job to a single working ring of how.workers.min workers, and reports
+// whether it did so. out lists the workers that the best side excludes.
 func (k *cluster) settleForRing(c *claim, ends map[string]*end, out map[*end]bool) bool {
 	var able []*logpb.Worker
 	weights, onSide := map[string]*end{}, 0

@@ -30,7 +30,10 @@ class Kernel(Protocol):
         """Begins to copy words to their places in a vector of the worker's memory."""
 
     def receive(self) -> list[tuple[Any, Any]]:
-        """Waits for send. Returns each run's largest magnitudes and totals mod 2^32, by block."""
+        """Waits for send. Returns each run's largest magnitudes and totals, by block.
+
+        The totals are exact with PyTorch, and at least right mod 2^32 otherwise.
+        """
 
 
 class DeviceSum:
