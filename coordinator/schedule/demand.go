@@ -32,9 +32,44 @@ func (kind WorkerKind) includes(w *logpb.Worker) bool {
 func CountWanted(now time.Time, v View, policy Policy, kind WorkerKind) (wanted int) {
 	// Pauses between moves are over by the time that a new worker arrives.
 	v.Plans, policy.RestTime = nil, 0
-	actual, k := surveyCluster(now, v, policy), surveyCluster(now, v, policy)
+	actual := surveyCluster(now, v, policy)
 	allocate(actual)
-	k.addSupply(kind)
+	ample := surveyCluster(now, v, policy)
+	wanted = ample.countTaken(actual, kind, state.MaxWorkers)
+	for _, size := range ample.listPassingSupplies() {
+		wanted = max(wanted, surveyCluster(now, v, policy).countTaken(actual, kind, size))
+	}
+	return wanted
+}
+
+// listPassingSupplies returns the sizes of supply at which jobs may take more workers than from an
+// ample one. A job keeps its place at its queue's limit only in a cluster that is large enough for
+// it. With one worker fewer, the jobs behind it pass.
+func (k *cluster) listPassingSupplies() (sizes []int) {
+	for _, c := range k.claims {
+		if c.wait == nil || !c.wait.atLimit || c.wait.capacity == 0 {
+			continue
+		}
+		for _, group := range c.listGroups() {
+			size := c.minSize() - 1
+			for _, p := range group {
+				if p != k.supply && k.accessOf(c, p) == usable {
+					size -= p.present
+				}
+			}
+			if size >= 0 && slices.Contains(group, k.supply) && !slices.Contains(sizes, size) {
+				sizes = append(sizes, size)
+			}
+		}
+	}
+	return sizes
+}
+
+// countTaken allocates with at most size imaginary workers, and returns how many workers of their
+// kind the jobs then have. actual is the allocation without them.
+func (k *cluster) countTaken(actual *cluster, kind WorkerKind, size int) (wanted int) {
+	v := k.v
+	k.addSupply(kind, size)
 	for i, c := range k.claims {
 		if served := actual.claims[i]; c.isQueued() && served.size >= c.minSize() && !served.retries && !c.Demand.Mixed {
 			c.kind.class = v.State.ClassFor(c.Job, served.group[0].class) // it is about to begin
@@ -64,11 +99,12 @@ const imaginary = "\xff"
 
 func (k *cluster) isImaginary(id string) bool { return k.supply != nil && id >= imaginary }
 
-// addSupply makes a pool of imaginary workers that is larger than all jobs together.
-func (k *cluster) addSupply(of WorkerKind) {
+// addSupply makes a pool of imaginary workers that is larger than all jobs together, unless that
+// exceeds the limit.
+func (k *cluster) addSupply(of WorkerKind, limit int) {
 	n := k.v.State.WorkerCount()
 	for _, c := range k.claims {
-		n = min(n+c.maxSize(), state.MaxWorkers)
+		n = min(n+c.maxSize(), limit)
 	}
 	k.settling = false
 	able := ability{knows09: true, noPrograms: of.NoPrograms} // of the leader's own version

@@ -124,15 +124,7 @@ func (p *simPool) playDemand() (first, last int) {
 	if other := CountWanted(p.now, p.v, DefaultPolicy(), WorkerKind{Device: "cuda"}); other > 0 {
 		p.violate(noneStaysIdle, "jobs for CPUs want %d GPUs", other)
 	}
-	batches := []int{1, 4} // some jobs can only use several at once
-	for j := range p.s.View().Jobs() {
-		// A job keeps its place at a queue's limit only in a cluster that is large enough for it.
-		// The demand keeps that place too, so it leaves out a worker that would jump the queue.
-		if j.State == logpb.JobState_JOB_STATE_QUEUED && p.quotaOf(j.Demand.Queue).GetLimit() >= j.Demand.MinWorkers && !p.fits(j) {
-			batches = []int{5}
-		}
-	}
-	for _, more := range batches {
+	for _, more := range []int{1, 4} { // some jobs can only use several at once
 		for range more {
 			p.borrowWorker(0)
 		}
@@ -280,6 +272,7 @@ func TestWanted(t *testing.T) {
 		{"submit a; submit b max=12", cpu, 16},
 		{"queue q limit=2; submit a queue=q; submit b queue=q; submit c queue=q", cpu, 2},
 		{"queue q limit=2; submit a queue=q min=3", cpu, 0},
+		{"queue q limit=4; submit a queue=q max=1; submit b queue=q min=4; submit c queue=q", cpu, 3},
 		{"submit a where=rack=a", cpu, 0},
 		{"submit a where=rack=a; submit b", rack, 8},
 		{"submit a where=rack=a", WorkerKind{Device: "cpu", AnyLabels: true}, 4},

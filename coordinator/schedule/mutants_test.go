@@ -56,6 +56,7 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"demand: other kinds of workers are subtracted", noneStaysIdle, "demand.go", "kind.includes(v.State.Worker(id))", "true", 0},
 		{"demand: busy workers count", oneMoreIsIdle, "demand.go", "kind.includes(v.State.Worker(id))", "false", 0},
 		{"demand: limits hold", noneStaysIdle, "demand.go", "k.settling = false", "for _, x := range k.shares { x.limit = state.MaxWorkers }", 0},
+		{"demand: jobs pass one that does not fit", oneMoreIsIdle, "demand.go", "if size >= 0 &&", "if false &&", 4303},
 		{"demand: a loading gang will grow", oneMoreIsIdle, "allocate.go", "case k.supply != nil:", "case false:", 0},
 		{"demand: a refused job counts its minimum", refusedAskLess, "demand.go", "; all {", "; all && false {", 0},
 		{"idle: workers are dismissed", idleLeave, "reconcile.go", "r.dismissIdle()", "", 0},
