@@ -187,7 +187,7 @@ func (s *situation) compareSources(c *storedCheckpoint) (warnings []string) {
 			present = "now stands for " + describeSource(now)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s %s %s, but the run that continues began with %s; "+
-			"to train from another source, use a new --dir and store", flag, name, present, describeSource(was)))
+			"to train from another source, use a how.store or --dir without checkpoints", flag, name, present, describeSource(was)))
 	}
 	compare("--start-from", s.StartName, checkpoints.Source{URL: c.what.Start.From, State: c.what.Start.State}, s.started)
 	switch {

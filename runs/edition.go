@@ -200,14 +200,11 @@ func (e *editions) addModel(ctx context.Context, next *edition, first *backends.
 	s := next.model
 	s.data, s.sample, s.asOfMS = next.Data, next.data.sample, next.AsOfMS
 	s.scores = newScoreSource(e.opener, s.sample, s.asOfMS)
-	if !s.towersOnly {
-		next.data.noteLaterFit(e.warn)
-	}
-	if !s.towersOnly && s.embeddings == "" {
-		fmt.Fprintln(e.warn, "ringleader: fitting the score, which takes some seconds (--towers-only ranks without it)")
-	}
 	if next.Model, err = s.loadModel(ctx, first); err != nil {
 		return s.nameFlag(err)
+	}
+	if !s.towersOnly && !s.usesStoredTerms {
+		next.data.noteLaterFit(e.warn)
 	}
 	return nil
 }

@@ -42,6 +42,8 @@ type modelSource struct {
 	served *server.Model
 	known  *scoring.Catalogue // of the sample; nil until a model needs it
 
+	usesStoredTerms bool // the newest model ranks with terms that its run has stored
+
 	program *program.Program // of the run's job; nil before the first model, and for other jobs
 }
 
@@ -178,6 +180,10 @@ func (s *modelSource) addScore(ctx context.Context, f *fitted, m *server.Model, 
 	choice, err := s.chooseScore(ctx, f)
 	if err != nil {
 		return err
+	}
+	s.usesStoredTerms = !choice.isLearned && choice.stored != nil
+	if s.served == nil && s.embeddings == "" && !choice.towersOnly && !s.usesStoredTerms {
+		fmt.Fprintln(s.warn, "ringleader: fitting the score, which takes some seconds (--towers-only ranks without it)")
 	}
 	o, isFirst := evaluation.Options{Data: s.sample, Device: s.device, OpenTowers: m.OpenTowers}, s.served == nil && !s.serving
 	if !isFirst {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
@@ -48,15 +49,27 @@ func (x *export) makeShare(ctx context.Context, v *previousVectors) error {
 	if err := x.findMissing(ctx, files); err != nil || len(x.report.Missing) == 0 {
 		return err
 	}
-	x.takeOverShares(ctx, files)
+	var otherModels []string
+	for _, id := range x.listUnfinished(ctx) {
+		if id.Data != x.id.Data || id.AsOfMS != x.id.AsOfMS {
+			x.Note(fmt.Sprintf("other parts have used another time or data set: %s is unfinished, with %s, and this part has %s. "+
+				"They cannot complete each other; give all parts the same --as-of and --data", id.Generation(), id.describeInput(), x.id.describeInput()))
+		} else if id.PartUsers == x.id.PartUsers {
+			otherModels = append(otherModels, id.Generation())
+		}
+	}
+	x.takeOverShares(ctx, files, otherModels)
 	return nil
+}
+
+func (id *Identity) describeInput() string {
+	return fmt.Sprintf("data %.12s as of %s", id.Data, time.UnixMilli(id.AsOfMS).UTC().Format(time.RFC3339Nano))
 }
 
 // takeOverShares handles a run that got a new checkpoint between the shares of one array. If all
 // missing shares have finished with other models, nobody else will write them, so this run does. If
 // they only belong to an abandoned array, that costs time, and gives the same files.
-func (x *export) takeOverShares(ctx context.Context, files int) {
-	others := x.listOtherModels(ctx)
+func (x *export) takeOverShares(ctx context.Context, files int, others []string) {
 	if len(others) == 0 {
 		return
 	}
@@ -71,8 +84,8 @@ func (x *export) takeOverShares(ctx context.Context, files int) {
 	x.report.Missing = nil
 }
 
-// listOtherModels returns the unfinished generations that divide the same users in the same way.
-func (x *export) listOtherModels(ctx context.Context) (generations []string) {
+// listUnfinished returns the other generations that shares have begun and not completed.
+func (x *export) listUnfinished(ctx context.Context) (generations []Identity) {
 	claims, _ := x.Out.List(ctx, claimPrefix) // a writer may lack this right
 	for _, claim := range claims {
 		var id Identity
@@ -80,9 +93,8 @@ func (x *export) listOtherModels(ctx context.Context) (generations []string) {
 		if err != nil || json.Unmarshal(text, &id) != nil || claim.Name == x.claimName() {
 			continue
 		}
-		isAlike := id.Data == x.id.Data && id.AsOfMS == x.id.AsOfMS && id.PartUsers == x.id.PartUsers
-		if isAlike && !x.hasObject(ctx, id.Generation()+"/"+ManifestName) {
-			generations = append(generations, id.Generation())
+		if !x.hasObject(ctx, id.Generation()+"/"+ManifestName) {
+			generations = append(generations, id)
 		}
 	}
 	return generations

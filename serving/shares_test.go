@@ -2,6 +2,7 @@ package serving
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
@@ -59,5 +60,18 @@ func TestSharesOfTwoCheckpoints(t *testing.T) {
 	o.Share = 2
 	if r := mustRun(t, o); !r.Current || listHashes(r) != listHashes(want) {
 		t.Errorf("%+v\nwant %+v", r, want)
+	}
+}
+
+func TestSharesOfTwoTimes(t *testing.T) {
+	o := newUntrainedOptions(t, newSmallDataset(t), mem.New())
+	var notes string
+	o.Shares, o.Note = 2, func(note string) { notes += note }
+	for o.Share = range 2 {
+		o.AsOfMS++
+		r, err := Run(t.Context(), o)
+		if warns := strings.Contains(notes, "the same --as-of"); err != nil || r.Current || warns != (o.Share == 1) {
+			t.Fatalf("share %d: %+v, %v, notes %q", o.Share, r, err, notes)
+		}
 	}
 }
