@@ -51,12 +51,12 @@ def main():
         i, w = row["import"], row["worker"]
         table.append(f"| {i['actions'] / 1e6:g} M | {i['cpu_seconds']:.1f} | {1e6 * i['cpu_seconds'] / i['actions']:.1f} | {i['peak_mib']:.0f} "
                      f"| {w['cpu_seconds']:.2f} | {w['peak_mib']:.0f} | {mib(w['fetched_bytes']):.1f} of {mib(w['bytes']):.1f} | {mib(w['cache_bytes']):.1f} |")
-    pathlib.Path(o.out).write_text(f"""# What data cost before the first step
+    pathlib.Path(o.out).write_text(f"""# The cost of importing and opening data
 
-`make bench-data` writes this page. The logs are made up: 20 actions a user on average, 20,000 items, no texts. The worker is one of {rows[0]['worker']['workers']} with equal shares of a
-job: it opens its data, and draws a first batch of each shard. {page.machine()}.
+`make bench-data` writes this page. The logs are synthetic, with 20 actions per user on average and 20,000 items without descriptions. The measured worker is one of {rows[0]['worker']['workers']} that share a
+job equally. It opens its data, and samples the first batch of each shard. {page.machine()}.
 
-| actions | import: CPU s | a million actions | peak MiB | worker: CPU s | peak MiB | MiB read from the store | MiB of cache |
+| actions | import: CPU s | per million actions | peak MiB | worker: CPU s | peak MiB | MiB read from the store | MiB of cache |
 |---|---|---|---|---|---|---|---|
 {chr(10).join(table)}
 """)
