@@ -153,6 +153,9 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	}
 	origin := checkpoints.Origin{Run: v.run, Resume: s.ResumeName, Fork: s.Fork, StartFrom: s.StartName}
 	start.Origin = &origin
+	if s.Attempt == nil {
+		origin.Kept = s.listResults(v.run) // also if the job repeats the run's first steps
+	}
 	switch c := v.from; {
 	case v.conflicts:
 		_, err := o.FindResume(ctx, spec, c.url, false, io.Discard)

@@ -199,6 +199,9 @@ func listFiles(ctx context.Context, store Store, dir string) ([]Info, error) {
 // IsDir reports whether the last element of a path is the name of a checkpoint's directory.
 func IsDir(name string) bool { _, ok := parseDir(name); return ok }
 
+// StepOfDir returns the step in the name of a checkpoint's directory, and false for another name.
+func StepOfDir(name string) (ringleader.Step, bool) { return parseDir(name) }
+
 // partName matches the names that modelFile and optimizerFile return.
 var partName = regexp.MustCompile(`^(model|optimizer)-\d{5,}-of-\d{5,}\.safetensors$`)
 

@@ -139,7 +139,8 @@ func (l *leadership) listStoreMates(j *logpb.Job) (mates []*logpb.Job) {
 }
 
 // listInUse returns the directories in the job's store that its retention must spare: those with
-// which jobs still have to begin, and those of other people's jobs. An equal job has equal names.
+// which jobs still have to begin, the results of the run's earlier jobs, and those of other
+// people's jobs. An equal job has equal names.
 func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
 	spared, known := l.listAwaited(), slices.Concat(j.Checkpoints, j.Earlier, j.Inherited)
 	for _, other := range l.listStoreMates(j) {
@@ -150,6 +151,13 @@ func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
 	}
 	for _, r := range j.Retired {
 		known = append(known, &logpb.Checkpoint{Directory: r.Directory})
+	}
+	if origin, err := checkpoints.DecodeOrigin(j.Start.GetOrigin()); err == nil {
+		for _, c := range known {
+			if step, ok := checkpoints.StepOfDir(c.Directory); ok && slices.Contains(origin.Kept, int64(step)) {
+				spared[c.Directory] = true
+			}
+		}
 	}
 	for _, c := range known {
 		if spared[c.Directory] {
@@ -223,11 +231,6 @@ func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []s
 	}
 	slices.SortStableFunc(run, func(a, b *logpb.Checkpoint) int { return cmp.Compare(a.Step, b.Step) })
 	keep := state.StepsToKeep(j.Demand, run)
-	if origin, err := checkpoints.DecodeOrigin(j.Start.GetOrigin()); err == nil {
-		for _, step := range origin.Kept {
-			keep[step] = true
-		}
-	}
 	for _, c := range run {
 		if !keep[c.Step] && !slices.Contains(inUse, c.Directory) && !slices.Contains(j.Checkpoints, c) &&
 			!l.partsOf(j).outdated[c.Directory] {

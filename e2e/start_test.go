@@ -209,6 +209,22 @@ func TestContinuingKeepsAnEarlierResult(t *testing.T) {
 	}
 }
 
+func TestRepeatingFirstStepsKeepsEarlierResults(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file, d, top := writeJob(t, 8), startCoordinator(t), t.TempDir()
+	w := d.startWorker("w", "cpu")
+	for _, stop := range []string{"2", "3", "0", "5"} { // the last job writes step 2 again
+		flags := setFlags([]string{"how.store=" + top + "/store", "how.checkpoint.every=2", "how.checkpoint.keep=1", "how.stop_at=" + stop})
+		mustRun(t, slices.Concat([]string{"job", "submit", file, "--wait"}, d.flags, flags)...)
+	}
+	noError(t, w.cmd.Process.Signal(os.Interrupt)) // it finishes its deletions first
+	<-w.done
+	if steps := listSteps(t, top); !slices.Equal(steps, []int{2, 3, 5, 8}) {
+		t.Errorf("the store has the steps %v; want 2, 3, 5 and 8", steps)
+	}
+}
+
 func TestStoredJobOutlivesItsSource(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
