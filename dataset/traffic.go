@@ -17,6 +17,7 @@ const (
 	shortestPause  = 3  // slots
 	quieter        = 20 // how many times quieter than usual a stray tail is
 	strayShare     = 100
+	holidaySlots   = 2 * slotsPerDay // by which a regular pause of a day or more may grow
 )
 
 // Traffic counts the actions of a log over time, to tell where its traffic begins and ends. A few
@@ -26,7 +27,7 @@ const (
 // beside them. A user who is alone in some slots counts as one action, as a wrong clock would.
 //
 //   - They follow a pause, and every earlier stretch of that length had at least 20 actions. So the
-//     first customer after a night or a weekend is no stray.
+//     first customer after a night or a weekend is no stray, even if holidays lengthen the weekend.
 //   - They are at most 1 % of the log, and at most three or a twentieth of an average day.
 //   - No hour of them has more than three actions or a twentieth of the busiest hour. So traffic
 //     that resumes after an outage is no stray.
@@ -118,6 +119,11 @@ func findLastRegular(slots []*TrafficSlot) (_ *TrafficSlot, strays int64) {
 		}
 		usual := newUsualTraffic(slots[from:first])
 		quietest, _ := usual.countExtremes(pause)
+		if pause > slotsPerDay {
+			if fewest, _ := usual.countExtremes(max(slotsPerDay, pause-holidaySlots)); fewest == 0 {
+				continue
+			}
+		}
 		_, peak := usual.countExtremes(slotsPerHour)
 		if quietest >= quieter && weights[first] <= max(3, usual.countDay()/quieter) && busiest <= max(3, peak/quieter) {
 			last = first - 1

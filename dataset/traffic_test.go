@@ -26,6 +26,7 @@ func TestTrafficSpan(t *testing.T) {
 		"ahead of a quiet week": {fading, nil, []int64{200}},
 		"a slow clock":          {always, nil, []int64{-9000}},
 		"Monday morning":        {office, []int64{9}, nil},
+		"after two holidays":    {office, []int64{56}, nil},
 		"a month ahead":         {office, nil, []int64{720}},
 		"the next date":         {dates, []int64{0}, nil},
 		"a wrong date":          {dates, nil, []int64{240}},

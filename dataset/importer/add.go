@@ -250,11 +250,12 @@ const longPause = 30 * 24 * time.Hour
 // compareTimes tells which rows do not follow the old data set. With KeepDays, a row far in the
 // future would drop all others.
 func (a *addition) compareTimes(ctx context.Context, db *database) error {
-	var late, early, after int64
+	var late, early, after, longest, afterLongest int64
 	query := fmt.Sprintf(`SELECT count(*) FILTER (t <= %[1]d), count(*) FILTER (t < %[2]d),
-		(SELECT coalesce(min(t), 0) FROM (SELECT t, t - lag(t, 1, %[1]d) OVER (ORDER BY t) AS pause FROM actions WHERE t > %[1]d)
-			WHERE pause > %[3]d) FROM actions`, a.old.LastMS, a.old.FirstMS, longPause.Milliseconds())
-	if err := db.queryRow(ctx, query, &late, &early, &after); err != nil {
+		coalesce(min(t) FILTER (pause > %[3]d), 0), coalesce(max(pause), 0), coalesce(arg_max(t, (pause, t)), 0)
+		FROM (SELECT t, t - greatest(lag(t, 1, %[1]d) OVER (ORDER BY t), %[1]d) AS pause FROM actions)`,
+		a.old.LastMS, a.old.FirstMS, longPause.Milliseconds())
+	if err := db.queryRow(ctx, query, &late, &early, &after, &longest, &afterLongest); err != nil {
 		return err
 	}
 	if late > 0 {
@@ -262,6 +263,10 @@ func (a *addition) compareTimes(ctx context.Context, db *database) error {
 			late, formatTime(a.old.LastMS), early)
 	}
 	if after == 0 {
+		if a.KeepDays > 0 && float64(longest) >= a.KeepDays*dayMS {
+			db.decide(&a.Options, "pause", "no action in the %g days before the row of %s, so keep-days may drop all earlier ones: is this date right?",
+				a.KeepDays, formatTime(afterLongest))
+		}
 		return nil
 	}
 	pause := fmt.Sprintf("no action in the %g days before the row of %s", longPause.Hours()/24, formatTime(after))

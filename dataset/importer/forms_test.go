@@ -102,6 +102,10 @@ func TestStraysDecideNoWindow(t *testing.T) {
 			t.Errorf("with a stray: %q\nwithout: %q", got.Import, want.Import)
 		}
 	}
+	warning := "no action in the 5 days before the row of 2024-01-28"
+	if got := clean.mustAdd(t, day+ahead, o).Meta(); !strings.Contains(fmt.Sprint(got.Import), warning) || strings.Contains(fmt.Sprint(want.Import), "pause:") {
+		t.Errorf("with a pause longer than keep-days: %q\nwithout: %q", got.Import, want.Import)
+	}
 }
 
 func TestFormsOfVectors(t *testing.T) {
@@ -121,7 +125,10 @@ func TestFormsOfVectors(t *testing.T) {
 	if imported(t, printed).Meta().Digest != imported(t, withVectors(json...)).Meta().Digest {
 		t.Error("printed vectors give another data set than JSON")
 	}
-	for form, want := range map[string]string{"[%g %g ... %g]": "NumPy shortens", "(9,[0,1,2],[%g,%g,%g])": "no list of numbers"} {
+	for form, want := range map[string]string{
+		"[%g %g ... %g]": "NumPy shortens", "(9,[0,1,2],[%g,%g,%g])": "no list of numbers",
+		"[%g,%g,%g": "no list of numbers", "tensor([%g, %g, %g": "no list of numbers",
+	} {
 		_, err := importer.Import(t.Context(), withVectors(append([]string{form}, json[1:]...)...))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", form, err, want)

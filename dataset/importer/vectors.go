@@ -87,6 +87,9 @@ func vectorSQL(c column) string {
 		'^\s*(array|tensor)?[\s(\[{]*|[\s\]}]*(,\s*\w+=[^,]+)*[\s)]*$', '', 'g')`, quoteName(c.name))
 	printed := fmt.Sprintf(`TRY_CAST(CASE WHEN contains(%[1]s, ',') THEN regexp_split_to_array(%[1]s, '\s*,\s*')
 		ELSE regexp_split_to_array(%[1]s, '\s*[;|]\s*|\s+') END AS FLOAT[])`, inner)
+	// A text that was cut off at a fixed width lacks its closing bracket.
+	printed = fmt.Sprintf(`CASE WHEN len(regexp_extract_all(%[1]s, '[(\[{]')) = len(regexp_extract_all(%[1]s, '[)\]}]')) THEN %[2]s END`,
+		quoteName(c.name), printed)
 	// The lambdas convert each text only once.
 	return fmt.Sprintf(`coalesce(list_filter([%[1]s], v -> list_count(v) = len(v))[1],
 		list_filter([%[2]s], v -> list_count(v) = len(v) AND len(v) > 1)[1], %[1]s)`, plain, printed)
