@@ -31,5 +31,8 @@ func (s *Spec) replaceFormerValues() (notes []string) {
 	} else {
 		replace("what.reduction", &w.Reduction, "bfloat16", "exact16")
 	}
+	if s.How.Update == UpdateOnHost {
+		s.How.Update = "" // the default, in the form that earlier versions can read
+	}
 	return notes
 }

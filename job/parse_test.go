@@ -290,3 +290,10 @@ func TestFieldsHaveNames(t *testing.T) {
 	}
 	walk(reflect.TypeFor[job.Spec](), "Spec")
 }
+
+func TestDefaultUpdateIsNotStored(t *testing.T) {
+	s, err := job.Parse([]byte("what: {data: shop, steps: 1}"), "", "how.update=device", "how.update=host")
+	if err != nil || s.How.Update != "" {
+		t.Errorf("how.update is %q (%v); want no value, so that 0.8 can read the job", s.How.Update, err)
+	}
+}
