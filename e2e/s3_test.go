@@ -166,7 +166,7 @@ func TestS3Embed(t *testing.T) {
 		for _, out := range []string{dir, "s3://bucket/vectors"} {
 			reports = append(reports, runEmbed(t, "--checkpoint", run, "--data", data, "--out", out, "--as-of", day, "--part-users", "50"))
 		}
-		if len(reports[0].Files) != 5+4 || !reflect.DeepEqual(reports[0], reports[1]) {
+		if len(reports[0].Files) != 5+5 || !reflect.DeepEqual(reports[0], reports[1]) {
 			t.Errorf("in a directory %+v\nin S3 %+v", reports[0], reports[1])
 		}
 	}

@@ -13,9 +13,8 @@ import (
 )
 
 // TestTowersOnGroceries trains the example of docs/guides/trainer/recommenders.md for some steps,
-// and compares it with the baselines.
+// and compares it with the baselines. It runs alone, because the evaluation keeps all cores busy.
 func TestTowersOnGroceries(t *testing.T) {
-	t.Parallel()
 	python, data, shipped := pythontest.Torch(t), filepath.Join(t.TempDir(), "data"), "../examples/data/complete-journey/"
 	mustRun(t, "data", "import", shipped+"purchases.parquet", "--out", data, "--user", "household_id", "--item", "product_id",
 		"--time", "unix_s", "--cut", "2017-12-03", "--holdout", "0.25", "--eval-days", "28")
