@@ -20,9 +20,9 @@ func TestRules(t *testing.T) {
 		t.Fatalf("pytest: %v\n%s", err, out)
 	}
 	w := d.CountWork(t, "counted")
-	if !maps.Equal(w.Program, Counts{"launches": 5}) ||
-		!maps.Equal(w.Ringleader, Counts{"launches": 2, "waits": 1, "down": 8, "pageable": 8}) ||
-		!maps.Equal(w.ByFunction["ringleader_lane.any.hook"], Counts{"launches": 1}) {
+	if !maps.Equal(w.Program, Counts{"launches": 5, "touched": 116}) ||
+		!maps.Equal(w.Ringleader, Counts{"launches": 2, "waits": 1, "down": 8, "pageable": 8, "touched": 80}) ||
+		!maps.Equal(w.ByFunction["ringleader_lane.any.hook"], Counts{"launches": 1, "touched": 24}) {
 		t.Errorf("the counted work is %+v", w)
 	}
 }

@@ -180,7 +180,10 @@ def run_step(loss, optimizer, weight):
     torch.cuda.nvtx.mark("")
     text = Path(os.environ["STRICT_DEVICE_COUNTS"]).read_text()
     lines = [line.split("\t") for line in text.splitlines() if line.startswith("counted")]
-    assert [" ".join(line[1:4] + line[5:]) for line in lines] == [
+    # An operator touches 4 bytes for each number that it reads or writes.
+    touched = [int(line[3]) // 4 for line in lines if line[2] == "touched"]
+    assert touched == [3 + 3, 3 + 1, 1, 6 + 3, 3 + 3, 6 + 3, 6 + 6, 2]
+    assert [" ".join(line[1:4] + line[5:]) for line in lines if line[2] != "touched"] == [
         "program launches 1 exp",
         "program launches 1 sum",
         "program launches 1 fill",
