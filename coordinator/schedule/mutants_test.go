@@ -41,7 +41,10 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"a later gang proves its paths", makesProgress, "regroup.go", "if !r.provePaths(c, members) {", "if false {", 1},
 		{"a fault voids earlier proofs", pathsAreProved, "prove.go", "x.began.Before(since)", "since.IsZero()", 1},
 		{"a broken path is probed again", makesProgress, "reconcile.go", "r.probeBroken(c)", "", 72},
-		{"a job takes the side that can train", makesProgress, "cutoff.go", "if sum.ready >= lacking {", "if true {", 1},
+		{ // the last-resort ring would lead to that side too, so both ways are removed
+			"a job takes the side that can train", makesProgress, "cutoff.go", "out := k.chooseSide(c, ends)\n\tif len(out) > 0",
+			"for _, e := range ends { e.ready = state.MaxWorkers }; out := k.chooseSide(c, ends); if false", 1,
+		},
 		{"members that are cut off store their state", makesProgress, "regroup.go", "newest <= max(r.newestStep(c, others),", "newest <= max(newest,", 5899},
 		{"after two refusals workers prepare first", makesProgress, "reconcile.go", "refusals >= 2 &&", "false &&", 37},
 		{"only a step fixes the class", makesProgress, "move.go", "return len(c.Generations) > 0 &&", "return false &&", 1},
