@@ -138,9 +138,9 @@ func (l *leadership) listStoreMates(j *logpb.Job) (mates []*logpb.Job) {
 	return mates
 }
 
-// listInUse returns the directories in the job's store that its retention must spare: those with
-// which jobs still have to begin, the results of the run's earlier jobs, and those of other
-// people's jobs. An equal job has equal names.
+// listInUse returns the directories in the job's store that retention must not delete: checkpoints
+// that a waiting job will start from, the final checkpoints of this run's earlier jobs, and other
+// people's checkpoints. Identical jobs write to the same directory names.
 func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
 	spared, known := l.listAwaited(), slices.Concat(j.Checkpoints, j.Earlier, j.Inherited)
 	for _, other := range l.listStoreMates(j) {
