@@ -218,7 +218,7 @@ func (r *run) followJob(ctx context.Context) error {
 			return errInterrupted
 		case err = <-watched:
 			if err != nil {
-				return exitcode.With(exitcode.Unreachable, fmt.Errorf("watch job: %w", err))
+				err = exitcode.With(exitcode.Unreachable, fmt.Errorf("watch job: %w", err))
 			}
 			watched = nil
 		case r.job = <-updates:
@@ -238,7 +238,8 @@ func (r *run) followJob(ctx context.Context) error {
 		case call := <-r.cluster.calls:
 			err = call(ctx)
 		}
-		if err != nil {
+		// An interruption also makes these calls fail, and select may pick their error first.
+		if err != nil && ctx.Err() == nil {
 			return err
 		}
 	}
