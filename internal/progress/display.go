@@ -39,6 +39,7 @@ type State struct {
 	Waiting string
 
 	isStage bool // from Report
+	isOver  bool // the job makes no more steps, even if Step is below Steps
 }
 
 // Display shows States. Its methods may be called from several goroutines and block only on the

@@ -19,6 +19,8 @@ func DescribeJob(j *rpcpb.JobInfo) State {
 	switch j.State {
 	case rpcpb.JobState_JOB_STATE_QUEUED, rpcpb.JobState_JOB_STATE_PAUSED:
 		s.Waiting = j.Reason
+	case rpcpb.JobState_JOB_STATE_SUCCEEDED, rpcpb.JobState_JOB_STATE_FAILED, rpcpb.JobState_JOB_STATE_CANCELLED:
+		s.isOver = true
 	}
 	return s
 }

@@ -55,7 +55,7 @@ func fieldsOf(s State, eta time.Duration) []field {
 	add(6, s.Workers > 1, "%d workers", s.Workers)
 	add(2, s.Generation > 0, "generation %d", s.Generation)
 	add(3, s.Checkpoint > 0, "checkpoint %d", s.Checkpoint)
-	add(7, moving && eta > 0, "ETA %s", formatDuration(eta))
+	add(7, moving && !s.isOver && eta > 0, "ETA %s", formatDuration(eta))
 	add(7, !moving, "%s", removeControls(s.Waiting))
 	return fields
 }
