@@ -1,6 +1,8 @@
 package program
 
 import (
+	"context"
+	"errors"
 	"math"
 	"strings"
 	"testing"
@@ -70,6 +72,28 @@ func TestFirstParametersAgain(t *testing.T) {
 		t.Error("the first parameters are still there")
 	}
 	tr.DropState()
+	if got := tr.finish(t).Digest(); got != want {
+		t.Errorf("digest %s in the second run, %s in the first", got, want)
+	}
+}
+
+// TestReloadCanBeCancelled also checks that the program still trains afterwards.
+func TestReloadCanBeCancelled(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), regression)
+	o.What.Reduction, o.What.Optimizer = "exact32", job.Optimizer{Name: job.SGD, LR: 0.01, Schedule: "constant"}
+	p := open(t, o)
+	tr := newTrainer(t, p, 1)
+	want, prepare := tr.finish(t).Digest(), tr.source.Model().PrepareInit
+	tr.DropState()
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := prepare(cancelled); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want a cancellation", err)
+	}
+	noError(t, prepare(t.Context()))
+	if p.FirstParameters() == nil {
+		t.Error("the initial weights were not loaded")
+	}
 	if got := tr.finish(t).Digest(); got != want {
 		t.Errorf("digest %s in the second run, %s in the first", got, want)
 	}

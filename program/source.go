@@ -92,6 +92,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		ValidateEvery: p.countValidationSteps(),
 		Finish:        func() { p.noteDropped(true) },
 		FlushLog:      func() { p.printer.Load().FlushOutput() },
+		PrepareInit:   s.prepareInit,
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
 		EarlyOverflow: "lower what.examples_per_shard", NameExamples: p.sampler.nameExamples,
 	}
@@ -161,6 +162,20 @@ func (s *Source) Model() training.Model { return s.model }
 
 // Init implements training.Source.
 func (s *Source) Init(params []float32) error { return s.program.copyFirst(littleendian.Bytes(params)) }
+
+// prepareInit opens the program again if training has released its initial weights.
+func (s *Source) prepareInit(ctx context.Context) error {
+	p := s.program
+	if s.keeper != nil {
+		return p.recallTables(ctx, nil)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.first != nil {
+		return nil
+	}
+	return p.reopen(ctx)
+}
 
 // OpenShards does nothing: the program has opened its whole data set.
 func (s *Source) OpenShards(context.Context, ...ringleader.Shard) error { return nil }

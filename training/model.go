@@ -44,6 +44,9 @@ type Model struct {
 	// FlushLog, if it is not nil, logs what the source holds back, such as an unfinished line. The
 	// job's log may end before the source is closed.
 	FlushLog func()
+	// PrepareInit, if it is not nil, does the slow part of making the state at step 0 in advance.
+	// Unlike Source.Init it can be cancelled. If it fails, making the state repeats the work.
+	PrepareInit func(context.Context) error
 
 	// Keeper, if it is not nil, holds and updates the state. The source then needs no Init and no
 	// Evaluate, and its lanes get no Params. It needs SharedMemory and Figures.

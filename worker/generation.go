@@ -222,6 +222,9 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 		return g.blameSelf(err)
 	}
 	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec, g.assign.Secrets)
+	if err == nil && len(g.assign.Holders) == 0 && g.assign.ResumeUrl == "" {
+		err = g.agent.prepareInit(ctx, g.replica)
+	}
 	if needed := g.neededShards(); err == nil && len(needed) > 0 {
 		if err = g.replica.source.CloseOthers(needed...); err == nil {
 			err = g.replica.source.OpenShards(ctx, needed...)

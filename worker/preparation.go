@@ -133,6 +133,9 @@ func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, 
 	if err := r.reserveLanes(len(shards), a.cfg.Log); err != nil || r.StateStep() != engine.NoState {
 		return err
 	}
+	if err := a.prepareInit(ctx, r); err != nil {
+		return err
+	}
 	group, err := allreduce.NewGroup(allreduce.DefaultConfig(), nil, nil)
 	if err != nil {
 		return err

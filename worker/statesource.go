@@ -49,6 +49,21 @@ func (g *generation) obtainState(ctx context.Context) error {
 	return err
 }
 
+// prepareInit loads what the state at step 0 needs. That can take as long as opening the job, so it
+// must happen while a request to regroup does not interrupt the member: see prepareReplica.
+//
+// It fails only if ctx has ended. After any other error InitialiseState tries once more, and its
+// error decides what becomes of the job. Blaming the worker here would leave a job whose data has
+// changed in the queue for ever.
+func (a *agent) prepareInit(ctx context.Context, r *replica) error {
+	if prepare := r.source.Model().PrepareInit; prepare != nil {
+		if err := prepare(ctx); err != nil && ctx.Err() == nil {
+			a.cfg.Log.Warn("loading the initial weights failed; trying once more", "job", r.id, "error", err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
 // loadCheckpoint loads and verifies the checkpoint that the generation resumes from. It reports a
 // damaged checkpoint, so that the next generation resumes from an older one.
 func (g *generation) loadCheckpoint(ctx context.Context) error {
