@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,7 +11,9 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // TestExplainInterruption: an interrupted run names a checkpoint only if its store has a whole one.
@@ -49,4 +53,31 @@ func TestExplainInterruption(t *testing.T) {
 	if report.Checkpoint != want || report.StateDigest != last.Digest().String() || report.Steps != 7 {
 		t.Errorf("report %+v, want the checkpoint %s", report, want)
 	}
+}
+
+// TestInterruptionWinsOverItsErrors lets a call fail because of an interruption, before followJob
+// has noticed the interruption itself.
+func TestInterruptionWinsOverItsErrors(t *testing.T) {
+	c, err := New(Config{Dir: filepath.Join(t.TempDir(), "cluster"), Logs: t.TempDir()})
+	noError(t, err)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	noError(t, err)
+	defer silent.Close()
+	who, err := c.Keys.Person("ada")
+	noError(t, err)
+	c.Client, err = client.Dial([]string{silent.Addr().String()}, who, client.Options{Timeout: StartLimit})
+	noError(t, err)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	go func() {
+		c.calls <- func(ctx context.Context) error {
+			interrupt()
+			return ctx.Err()
+		}
+	}()
+	r := &run{cluster: c, job: &rpcpb.JobInfo{Id: "job-a"}}
+	if err := r.followJob(ctx); !errors.Is(err, errInterrupted) {
+		t.Errorf("got %v, want %v", err, errInterrupted)
+	}
+	noError(t, c.Stop())
 }

@@ -88,6 +88,30 @@ func TestServeWithTLS(t *testing.T) {
 	}
 }
 
+func TestServeAnnouncesOnlyARealFit(t *testing.T) {
+	data, run := untrainedRun(t)
+	announces := func() bool {
+		o := ServeOptions{Checkpoint: run, Data: data, AsOf: "end", Listen: "127.0.0.1:0",
+			Queue: 8, Deadline: time.Minute, Reload: time.Minute, Device: backends.DeviceOptions{Name: "cpu"}, Placement: "device"}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var told strings.Builder
+		noError(t, Serve(ctx, opener, o, slog.New(slog.DiscardHandler), func(string) { cancel() }, &told))
+		return strings.Contains(told.String(), "fitting the score")
+	}
+	if !announces() {
+		t.Error("the server fitted a score without saying so")
+	}
+	c, err := opener.LoadCheckpoint(t.Context(), run, io.Discard)
+	noError(t, err)
+	terms := filepath.Join(run, termsName(c))
+	noError(t, os.MkdirAll(filepath.Dir(terms), 0o755))
+	noError(t, os.WriteFile(terms, []byte(`{"terms": {"next": 1, "trend": 1}, "version": 2}`), 0o644))
+	if announces() {
+		t.Error("the server announced a fit, although the run has stored terms")
+	}
+}
+
 func TestRankerWeights(t *testing.T) {
 	labels := []string{"click", "like", "hide"}
 	for text, want := range map[string][]float64{"": {1, 0, 0}, "like": {0, 1, 0}, "click=1,like=2.5,hide=-10": {1, 2.5, -10}} {
