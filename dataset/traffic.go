@@ -17,7 +17,7 @@ const (
 	shortestPause  = 3  // slots
 	quieter        = 20 // how many times quieter than usual a stray tail is
 	strayShare     = 100
-	holidaySlots   = 2 * slotsPerDay // by which a regular pause of a day or more may grow
+	holidaySlots   = 4 * slotsPerDay // by which a regular pause of a day or more may grow
 )
 
 // Traffic counts the actions of a log over time, to tell where its traffic begins and ends. A few

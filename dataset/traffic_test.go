@@ -27,6 +27,8 @@ func TestTrafficSpan(t *testing.T) {
 		"a slow clock":          {always, nil, []int64{-9000}},
 		"Monday morning":        {office, []int64{9}, nil},
 		"after two holidays":    {office, []int64{56}, nil},
+		"after Easter":          {office, []int64{58}, nil},
+		"after three holidays":  {office, []int64{88}, nil},
 		"a month ahead":         {office, nil, []int64{720}},
 		"the next date":         {dates, []int64{0}, nil},
 		"a wrong date":          {dates, nil, []int64{240}},
