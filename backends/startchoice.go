@@ -153,9 +153,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	}
 	origin := checkpoints.Origin{Run: v.run, Resume: s.ResumeName, Fork: s.Fork, StartFrom: s.StartName}
 	start.Origin = &origin
-	if s.Attempt == nil {
-		origin.Kept = s.listResults(v.run) // also if the job repeats the run's first steps
-	}
+	isExplicit := s.Attempt != nil
 	switch c := v.from; {
 	case v.conflicts:
 		_, err := o.FindResume(ctx, spec, c.url, false, io.Discard)
@@ -164,9 +162,6 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	case c != nil:
 		start.Resume, start.Continues = Resume{URL: c.url, Step: c.step}, true
 		origin = *cmp.Or(c.origin, &origin)
-		if s.Attempt == nil {
-			origin.Kept = s.listResults(v.run)
-		}
 	default:
 		if start.Resume, err = findOrigin(); err != nil {
 			return start, err
@@ -175,15 +170,13 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 		if !s.namesStore || i < 0 || s.Fork || s.FromScratch {
 			origin.Source = o.peekSource(ctx, start.URL)
 		} else if known := s.stored[i].origin; known != nil {
-			// The submitter of a repeated request has replaced its source by this checkpoint.
-			if origin = *known; s.Attempt == nil && known.Resume == s.ResumeName {
-				origin.Kept = s.listResults(known.RunNumber())
-			}
+			// With equal names, the submitter of a repeated request has chosen this checkpoint.
+			origin, isExplicit = *known, isExplicit || known.Resume != s.ResumeName
 		} else {
 			start.Origin = nil // resuming a run does not reveal where it began
 		}
 	}
-	origin.Key, origin.End = s.Key, nil
+	origin.Key, origin.Kept, origin.End = s.Key, s.listKept(origin, isExplicit), nil
 	start.Notes, start.Warnings = escapeNotes(append(s.notes, v.reason)), escapeNotes(v.warnings)
 	return start, nil
 }

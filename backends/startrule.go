@@ -128,14 +128,26 @@ func (s *situation) hasOrigin(w job.What, c *storedCheckpoint) bool {
 	return o.Fork == s.Fork && (o.Resume == s.ResumeName || isSameSource(o.Source, s.resumed))
 }
 
-// listResults returns the steps at which a job of a run has ended, as with --stop-at, or may have.
-func (s *situation) listResults(run int) (steps []int64) {
+// maxKept limits Origin.Kept, so that an origin stays below checkpoints.MaxOrigin.
+const maxKept = 2000
+
+// listKept returns the steps that the retention of a job with this origin must spare: those at
+// which an earlier job of any run has ended, or may have. A job that was explicitly asked to resume
+// its run supersedes that run's results, except for those that the run already spares.
+func (s *situation) listKept(origin checkpoints.Origin, isExplicit bool) (steps []int64) {
 	for _, c := range s.stored {
-		if c.origin.RunNumber() == run && (c.origin == nil || c.origin.End != nil) {
-			steps = append(steps, int64(c.step))
+		step := int64(c.step)
+		isResult := c.origin == nil || c.origin.End != nil
+		isSuperseded := isExplicit && c.origin.RunNumber() == origin.Run
+		// A run that writes another run's result again replaces its End, but lists its step.
+		isSpared := slices.Contains(origin.Kept, step) || c.origin != nil && slices.Contains(c.origin.Kept, step)
+		if isSpared || isResult && !isSuperseded {
+			steps = append(steps, step)
 		}
 	}
-	return steps
+	slices.Sort(steps)
+	steps = slices.Compact(steps)
+	return steps[max(0, len(steps)-maxKept):]
 }
 
 func isSameSource(a, b checkpoints.Source) bool {

@@ -33,8 +33,8 @@ type Origin struct {
 	Source    Source `json:"source,omitzero"`      // the checkpoint that Resume stood for
 	StartFrom string `json:"start_from,omitempty"` // --start-from as given; the job has its state
 
-	// Kept lists steps that retention spares: the results of earlier jobs that the run has
-	// continued without being asked to resume them.
+	// Kept lists steps that retention spares: the results of earlier jobs in the same store that
+	// the run was not asked to resume.
 	Kept []int64 `json:"kept,omitempty"`
 
 	End *End `json:"end,omitempty"` // only in the checkpoint with which a job succeeded

@@ -139,7 +139,7 @@ func (l *leadership) listStoreMates(j *logpb.Job) (mates []*logpb.Job) {
 }
 
 // listInUse returns the directories in the job's store that retention must not delete: checkpoints
-// that a waiting job will start from, the final checkpoints of this run's earlier jobs, and other
+// that a waiting job will start from, the final checkpoints of the store's earlier jobs, and other
 // people's checkpoints. Identical jobs write to the same directory names.
 func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
 	spared, known := l.listAwaited(), slices.Concat(j.Checkpoints, j.Earlier, j.Inherited)

@@ -225,6 +225,29 @@ func TestRepeatingFirstStepsKeepsEarlierResults(t *testing.T) {
 	}
 }
 
+func TestNewRunsKeepEarlierResults(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file, d, top := writeJob(t, 8), startCoordinator(t), t.TempDir()
+	w := d.startWorker("w", "cpu")
+	other, _ := runLocal(t, file, "--stop-at", "1")
+	flags := setFlags([]string{"how.store=" + top + "/store", "how.checkpoint.every=2", "how.checkpoint.keep=1"})
+	for _, more := range [][]string{
+		{"--set=how.stop_at=2"},
+		{"--set=how.stop_at=5", "--from-scratch"}, // takes over step 2
+		{"--set=how.stop_at=3"},
+		{"--set=how.stop_at=7", "--resume", other},
+		{"--resume", top + "/store"}, // supersedes only step 7
+	} {
+		mustRun(t, slices.Concat([]string{"job", "submit", file, "--wait"}, d.flags, flags, more)...)
+	}
+	noError(t, w.cmd.Process.Signal(os.Interrupt)) // it finishes its deletions first
+	<-w.done
+	if steps := listSteps(t, top); !slices.Equal(steps, []int{2, 3, 5, 8}) {
+		t.Errorf("the store has the steps %v; want 2, 3, 5 and 8", steps)
+	}
+}
+
 func TestStoredJobOutlivesItsSource(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
