@@ -172,7 +172,7 @@ func (a *agent) handleEvent(ctx context.Context, e client.Event) {
 			a.sendToLeader(a.verdict)
 		}
 		if g := a.running; g != nil {
-			g.resendEvaluations()
+			g.evaluator.resendEvaluations()
 			g.saver.Resend()
 			g.resendWaiting()
 		}
@@ -218,7 +218,7 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 	case *rpcpb.AttachResponse_Committed:
 		// The generation may have ended, if another member has received the message earlier.
 		if g := a.recent; g != nil && g.assign.JobId == m.Committed.JobId {
-			g.offerUnevaluated(append(m.Committed.Unscored, m.Committed.Unevaluated)...)
+			g.evaluator.offerUnevaluated(append(m.Committed.Unscored, m.Committed.Unevaluated)...)
 			g.saver.HandleCommitted(m.Committed)
 		}
 	case *rpcpb.AttachResponse_CheckpointAbandoned:

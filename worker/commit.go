@@ -7,6 +7,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
@@ -19,7 +20,7 @@ func (g *generation) saveCheckpoint(ctx context.Context) error {
 		return err
 	}
 	step, save := g.replica.StateStep(), g.saver.SavePending
-	if g.ranksStep(step) {
+	if g.ranking.ranksStep(step) {
 		if hasRoom, err := g.awaitRoom(ctx, step); !hasRoom {
 			return err
 		}
@@ -53,7 +54,7 @@ func (g *generation) commitCheckpoint(ctx context.Context, kind saver.Kind) erro
 		return g.awaitCommit(ctx, step, 1, g.saver.Commit(kind, step, digest, g.snapshotState))
 	}
 	// The job ends with this checkpoint, and retention then chooses by all scores.
-	evaluated, committed := g.evaluations.ended(), make(chan struct{})
+	evaluated, committed := g.evaluator.ended(), make(chan struct{})
 	g.background.Go(func() {
 		<-evaluated // an evaluation ends with the generation
 		if g.ctx.Err() != nil {
@@ -90,4 +91,25 @@ func (g *generation) awaitCommit(ctx context.Context, step ringleader.Step, memb
 		}
 		return false, nil
 	})
+}
+
+// awaitRoom waits until the saver can take a ranked step, or skips it.
+func (g *generation) awaitRoom(ctx context.Context, step ringleader.Step) (hasRoom bool, err error) {
+	defer g.announceWait(history.CauseCheckpoint, step)()
+	err = g.holdGang(ctx, func() (isSkipped bool) {
+		hasRoom, isSkipped = g.saver.FindRoom(step, g.replica.Size())
+		return hasRoom || isSkipped
+	})
+	return hasRoom, err
+}
+
+// addResults implements saver.Config.AddResults. Unlike other reports, that of a checkpoint is
+// repeated until a leader has it.
+func (g *generation) addResults(m *rpcpb.ManifestWritten) {
+	m.Evaluated, m.Inheritance = g.evaluator.findReport(ringleader.Step(m.Checkpoint.Step)), g.inheritance.found
+	if why := g.stopped.Load(); why != nil && m.Checkpoint.Final {
+		m.Stopped = *why
+	} else if m.Checkpoint.Final {
+		_, m.Stopped = g.replica.FindStop()
+	}
 }

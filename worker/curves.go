@@ -3,15 +3,12 @@ package worker
 import (
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/curves"
-	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/training"
 )
 
 // beginCurves prepares to record the steps of this generation. On rank 0 it starts to store them.
@@ -58,43 +55,6 @@ func (g *generation) recordStep(s StepReport) {
 	g.agent.curves.AddStep(curves.Entry{Step: s.Step, Time: time.Now(), Values: values})
 	if s.Step == g.lastStep() {
 		g.agent.curves.StoreNow() // so that a job that has succeeded has its whole curves
-	}
-}
-
-// recordEvaluation adds the result of an evaluation to the curves.
-func (g *generation) recordEvaluation(step ringleader.Step, e training.Evaluation) {
-	g.replica.scored.Store(step, true)
-	if len(e.Figures) == 0 {
-		return
-	}
-	var score curves.Score
-	if metric := curves.Metric(e.Metric); !math.IsNaN(e.Score) && !math.IsInf(e.Score, 0) {
-		score = curves.Score{Metric: metric, Value: metric.Orient(e.Score)}
-	}
-	entry := curves.Entry{Step: step, Time: time.Now(), Values: sortFigures(e.Figures), Score: &score}
-	if score.Name == "" && !g.spec.What.Stops() && g.countsForBest(step) {
-		entry.Score = nil // a resume may name another metric, which the evaluation has
-	}
-	g.agent.curves.AddEvaluation(entry)
-}
-
-// recordScores implements saver.Config.Asked. RUN/step-best follows the curves, which lack the
-// scores of a rank 0 that has died or cannot write. So the member that completes a checkpoint adds
-// the scores that it has not recorded itself.
-func (g *generation) recordScores(m *rpcpb.WriteManifest) {
-	if g.assign.StoreOnly {
-		return // it has no curves
-	}
-	metric := curves.Metric{Name: m.Metric.GetName(), Lowest: m.Metric.GetLowest(), Guessed: m.Metric.GetGuessed()}
-	for _, c := range m.Scored {
-		step := ringleader.Step(c.Step)
-		if _, isRecorded := g.replica.scored.LoadOrStore(step, true); !isRecorded && !math.IsInf(c.GetScore(), 0) {
-			g.agent.curves.AddEvaluation(curves.Entry{Step: step, Time: time.Now(), Score: &curves.Score{Metric: metric, Value: metric.Orient(c.GetScore())}})
-		}
-	}
-	if g.rank != 0 && g.ctx.Err() == nil {
-		g.storeCurves(ringleader.Step(m.Step))()
-		g.agent.curves.Wait()
 	}
 }
 

@@ -4,17 +4,22 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
-// evaluations are those that rank 0 makes beside the training, one at a time. The goroutine that
-// trains calls the methods.
-type evaluations struct {
+// evaluator runs and reports the evaluations of one generation. Rank 0 makes them beside the
+// training, one at a time, of the present state or of stored checkpoints.
+type evaluator struct {
+	gen *generation
+
+	// Only the goroutine that trains may start evaluations or wait for them.
 	last    chan struct{}   // closed when all have ended; nil: none was started
 	running atomic.Int32    // of the generation's own steps
 	backlog []chan struct{} // of the newest queued checkpoints; each is closed once evaluated
@@ -28,9 +33,9 @@ type evaluations struct {
 }
 
 // start calls do in the background, when the earlier evaluations have ended.
-func (e *evaluations) start(do func()) {
-	earlier, done := e.ended(), make(chan struct{})
-	e.last = done
+func (ev *evaluator) start(do func()) {
+	earlier, done := ev.ended(), make(chan struct{})
+	ev.last = done
 	go func() {
 		defer close(done)
 		<-earlier
@@ -39,44 +44,44 @@ func (e *evaluations) start(do func()) {
 }
 
 // ended returns a channel that is closed when the evaluations so far have ended.
-func (e *evaluations) ended() <-chan struct{} {
-	if e.last == nil {
-		e.last = make(chan struct{})
-		close(e.last)
+func (ev *evaluator) ended() <-chan struct{} {
+	if ev.last == nil {
+		ev.last = make(chan struct{})
+		close(ev.last)
 	}
-	return e.last
+	return ev.last
 }
 
-func (e *evaluations) wait() { <-e.ended() }
+func (ev *evaluator) wait() { <-ev.ended() }
 
 // startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. If the
 // one before still runs, a ranked step is evaluated from the store later, and another one is
 // skipped. finishJob evaluates the last step.
-func (g *generation) startEvaluation() error {
-	r := g.replica
-	step, every := r.StateStep(), ringleader.Step(g.spec.How.Evaluate.Every)
-	if g.rank != 0 || every == 0 || step >= g.lastStep() {
+func (ev *evaluator) startEvaluation() error {
+	r := ev.gen.replica
+	step, every := r.StateStep(), ringleader.Step(ev.gen.spec.How.Evaluate.Every)
+	if ev.gen.rank != 0 || every == 0 || step >= ev.gen.lastStep() {
 		return nil
 	}
-	g.queueUnevaluated()
+	ev.queueUnevaluated()
 	switch {
 	case step%every != 0 || r.IsValidationDue():
 		return nil
-	case g.evaluations.running.Load() == 0:
-	case !g.ranksStep(step):
-		g.skipEvaluation(step, "the one before it is still running")
+	case ev.running.Load() == 0:
+	case !ev.gen.ranking.ranksStep(step):
+		ev.skipEvaluation(step, "the one before it is still running")
 		return nil
-	case g.canEvaluateStored() && !g.saver.IsExcused():
+	case ev.canEvaluateStored() && !ev.gen.saver.IsExcused():
 		return nil
 	default:
-		if err := g.holdGang(g.ctx, func() bool { return g.evaluations.running.Load() == 0 || g.asked.Err() != nil }); err != nil {
+		if err := ev.gen.holdGang(ev.gen.ctx, func() bool { return ev.running.Load() == 0 || ev.gen.asked.Err() != nil }); err != nil {
 			return err
 		}
 	}
 	// A keeper may evaluate before it returns, and a stop must not wait for that.
-	err := g.evaluateBeside(g.asked)
-	if err == nil && g.asked.Err() != nil && g.ranksStep(step) && !g.canEvaluateStored() {
-		g.leave(errLeftEvaluation) // after one more step, no gang could evaluate this one
+	err := ev.evaluateBeside(ev.gen.asked)
+	if err == nil && ev.gen.asked.Err() != nil && ev.gen.ranking.ranksStep(step) && !ev.canEvaluateStored() {
+		ev.gen.leave(errLeftEvaluation) // after one more step, no gang could evaluate this one
 		return errLeftEvaluation
 	}
 	return err
@@ -86,32 +91,32 @@ var errLeftEvaluation = errors.New("asked to leave during an evaluation")
 
 // evaluateBeside starts the evaluation of the present state in the background. The end of ctx
 // abandons it only until then.
-func (g *generation) evaluateBeside(ctx context.Context) error {
-	evaluate, err := g.beginEvaluation(ctx)
+func (ev *evaluator) evaluateBeside(ctx context.Context) error {
+	evaluate, err := ev.beginEvaluation(ctx)
 	if err != nil {
 		return err
 	}
-	g.evaluations.running.Add(1)
-	g.evaluations.start(func() {
-		defer g.evaluations.running.Add(-1)
-		evaluate(g.ctx)
+	ev.running.Add(1)
+	ev.start(func() {
+		defer ev.running.Add(-1)
+		evaluate(ev.gen.ctx)
 	})
 	return nil
 }
 
 // beginEvaluation returns a function that scores the present state, and reports the result. In a
 // job with validations, the last evaluation must return what they must.
-func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context), error) {
-	r, step := g.replica, g.replica.StateStep()
+func (ev *evaluator) beginEvaluation(ctx context.Context) (func(context.Context), error) {
+	r, step := ev.gen.replica, ev.gen.replica.StateStep()
 	mark := func(ctx context.Context) context.Context { return ctx }
-	if step >= g.lastStep() && r.source.Model().ValidateEvery > 0 {
+	if step >= ev.gen.lastStep() && r.source.Model().ValidateEvery > 0 {
 		mark = func(ctx context.Context) context.Context { return training.WithValidation(ctx, true) }
 	}
-	g.evaluations.begun.Store(int64(step), true)
-	counts := g.countsForBest(step)
+	ev.begun.Store(int64(step), true)
+	counts := ev.gen.ranking.countsForBest(step)
 	evaluate, err := r.BeginEvaluation(mark(ctx))
 	if err != nil {
-		return nil, g.blameSelf(err)
+		return nil, ev.gen.blameSelf(err)
 	}
 	return func(running context.Context) {
 		e, err := evaluate(mark(running))
@@ -121,71 +126,47 @@ func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context)
 		if !counts {
 			e.Score = math.NaN()
 		}
-		if g.endEvaluation(step, e, err); err == nil {
+		if ev.endEvaluation(step, e, err); err == nil {
 			r.evaluated.Store(int64(step))
 		}
 	}, nil
 }
 
-// countsForBest tells whether the score of a step may be the job's best. With what.stop,
-// only validations and the end of the job count. An evaluation that only how.stop_at has caused
-// counts unless a resume inherits the best: that must be the step which the whole job would have.
-func (g *generation) countsForBest(step ringleader.Step) bool {
-	if !g.spec.What.Stops() && (g.spec.CountBest() == 0 || isMultiple(step, ringleader.Step(g.spec.How.Evaluate.Every))) {
-		return true
+// rankFirstStep stores and evaluates the step with which the generation begins, if the gang before
+// may have ended too early for that.
+func (ev *evaluator) rankFirstStep(before *saver.Backlog) error {
+	r, step := ev.gen.replica, ev.gen.replica.StateStep()
+	if !ev.gen.ranking.ranksStep(step) || step >= ev.gen.lastStep() {
+		return nil
 	}
-	return isMultiple(step, g.replica.source.Model().ValidateEvery) || step >= g.replica.LastStep(0)
-}
-
-// isMultiple tells whether a step is a multiple of a period. The period 0 means never.
-func isMultiple(step, every ringleader.Step) bool { return every > 0 && step%every == 0 }
-
-// endEvaluation reports the result of an evaluation, or its failure.
-func (g *generation) endEvaluation(step ringleader.Step, e training.Evaluation, failure error) {
-	if failure != nil {
-		g.reportEvaluation(step, training.Evaluation{Text: "failed: " + failure.Error(), Score: math.NaN()}, failure)
-		return
+	if slices.Contains(ev.gen.assign.Holders, int32(ev.gen.rank)) {
+		digest := ev.gen.compared
+		if ev.gen.size == 1 {
+			digest = r.FullDigest()
+		}
+		if !before.Has(step, digest) {
+			await, err := r.BeginSnapshot(nil)
+			if err != nil {
+				return err
+			}
+			ev.gen.inheritance.storing.Store(int64(step))
+			ev.gen.saver.SaveAlone(step, digest, await)
+		}
 	}
-	g.reportEvaluation(step, e, nil)
-	g.recordEvaluation(step, e)
-}
-
-func (g *generation) skipEvaluation(step ringleader.Step, why string) {
-	g.reportEvaluation(step, training.Evaluation{Text: "skipped: " + why, Score: math.NaN()}, nil)
-}
-
-func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluation, failure error) {
-	m := &rpcpb.Evaluated{JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(step), Text: e.Text}
-	if !math.IsNaN(e.Score) {
-		m.Score, m.Metric = &e.Score, &rpcpb.Metric{Name: e.Metric.Name, Lowest: e.Metric.Lowest, Guessed: e.Metric.Guessed}
-	}
-	if failure != nil {
-		m.Error = failure.Error()
-	}
-	if before := g.replica.reported.Load(); before == nil || before.Step <= m.Step || before.Generation != m.Generation {
-		g.replica.reported.Store(m) // that of a repeated evaluation is older
-	}
-	if g.ranksStep(step) {
-		g.evaluations.rememberReport(m)
-	}
-	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: m}})
-}
-
-// findReport implements saver.Config.Evaluated.
-func (g *generation) findReport(step ringleader.Step) *rpcpb.Evaluated {
-	if e := g.replica.reported.Load(); g.rank == 0 && e != nil && e.Step == int64(step) {
-		return e
+	_, isMissed := ev.unevaluated.Load(int64(step))
+	mayBeMissed := len(ev.gen.assign.Holders) > 0 || ev.gen.assign.InheritUrl != "" && !ev.canEvaluateStored()
+	if isMissed || mayBeMissed && r.evaluated.Load() != int64(step) {
+		return ev.startEvaluation()
 	}
 	return nil
 }
 
-// addResults implements saver.Config.AddResults. Unlike other reports, that of a checkpoint is
-// repeated until a leader has it.
-func (g *generation) addResults(m *rpcpb.ManifestWritten) {
-	m.Evaluated, m.Inheritance = g.findReport(ringleader.Step(m.Checkpoint.Step)), g.inheritance.found
-	if why := g.stopped.Load(); why != nil && m.Checkpoint.Final {
-		m.Stopped = *why
-	} else if m.Checkpoint.Final {
-		_, m.Stopped = g.replica.FindStop()
-	}
+// evaluatesLast tells whether the job evaluates its last step. People judge a job by that.
+func (ev *evaluator) evaluatesLast() bool {
+	return ev.gen.spec.How.Evaluate.Every > 0 || ev.gen.replica.source.Model().EvaluatesLast
+}
+
+// lacksLastEvaluation tells whether this member has yet to evaluate the state, which is the last.
+func (ev *evaluator) lacksLastEvaluation() bool {
+	return ev.gen.rank == 0 && ev.evaluatesLast() && ev.gen.replica.evaluated.Load() != int64(ev.gen.replica.StateStep())
 }

@@ -13,8 +13,8 @@ import (
 func (g *generation) finishJob(ctx context.Context) (err error) {
 	if g.storesBeforeEvaluating() {
 		err = g.storeAndEvaluate(ctx)
-	} else if g.lacksLastEvaluation() {
-		err = g.evaluateBeside(g.ctx)
+	} else if g.evaluator.lacksLastEvaluation() {
+		err = g.evaluator.evaluateBeside(g.ctx)
 	}
 	if err != nil {
 		return err
@@ -25,7 +25,7 @@ func (g *generation) finishJob(ctx context.Context) (err error) {
 // commitFinal ends the job, when the evaluations have ended.
 func (g *generation) commitFinal(ctx context.Context) error {
 	if finish := g.replica.source.Model().Finish; finish != nil && g.rank == 0 {
-		g.evaluations.start(finish)
+		g.evaluator.start(finish)
 	}
 	g.notePasses()
 	g.reportRecordedEnd()
@@ -35,7 +35,7 @@ func (g *generation) commitFinal(ctx context.Context) error {
 
 // storeAndEvaluate commits the last step, and then validates or evaluates it.
 func (g *generation) storeAndEvaluate(ctx context.Context) error {
-	g.queueUnevaluated() // their scores may free the space that this checkpoint needs
+	g.evaluator.queueUnevaluated() // their scores may free the space that this checkpoint needs
 	if err := g.commitCheckpoint(ctx, saver.Last); err != nil {
 		return err
 	}
@@ -44,15 +44,15 @@ func (g *generation) storeAndEvaluate(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	step, isDue := g.replica.StateStep(), g.lacksLastEvaluation()
+	step, isDue := g.replica.StateStep(), g.evaluator.lacksLastEvaluation()
 	var lost error
 	err := g.awaitEvaluation(ctx, step, history.CauseEvaluation, func(ctx context.Context) {
-		if repeat := g.takeUnevaluated(step); repeat != nil {
+		if repeat := g.evaluator.takeUnevaluated(step); repeat != nil {
 			repeat(ctx)
 		}
 		if isDue {
 			var evaluate func(context.Context)
-			if evaluate, lost = g.beginEvaluation(ctx); lost == nil {
+			if evaluate, lost = g.evaluator.beginEvaluation(ctx); lost == nil {
 				evaluate(ctx)
 			}
 		}
@@ -63,26 +63,16 @@ func (g *generation) storeAndEvaluate(ctx context.Context) error {
 	return g.followInterruption(ctx, err)
 }
 
-// evaluatesLast tells whether the job evaluates its last step. People judge a job by that.
-func (g *generation) evaluatesLast() bool {
-	return g.spec.How.Evaluate.Every > 0 || g.replica.source.Model().EvaluatesLast
-}
-
 // storesBeforeEvaluating tells whether finishJob takes storeAndEvaluate. All members get the same
 // answer. A job that has stopped early has validated its last step.
 func (g *generation) storesBeforeEvaluating() bool {
-	return g.protocol >= protocol07 && g.evaluatesLast() && g.stopped.Load() == nil
-}
-
-// lacksLastEvaluation tells whether this member has yet to evaluate the state, which is the last.
-func (g *generation) lacksLastEvaluation() bool {
-	return g.rank == 0 && g.evaluatesLast() && g.replica.evaluated.Load() != int64(g.replica.StateStep())
+	return g.protocol >= protocol07 && g.evaluator.evaluatesLast() && g.stopped.Load() == nil
 }
 
 // storeAndLeave is all that a generation does whose workers are wanted elsewhere. It leaves the
 // last evaluation to the next one.
 func (g *generation) storeAndLeave(ctx context.Context) error {
-	if g.replica.StateStep() < g.lastStep() || g.lacksLastEvaluation() || len(g.assign.Unscored) > 0 {
+	if g.replica.StateStep() < g.lastStep() || g.evaluator.lacksLastEvaluation() || len(g.assign.Unscored) > 0 {
 		return g.commitCheckpoint(ctx, saver.Pause)
 	}
 	defer g.beginCurves()()

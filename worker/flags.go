@@ -93,7 +93,7 @@ func (g *generation) followFlags(ctx context.Context) (done bool, err error) {
 	case g.replica.StateStep() >= g.lastStep():
 		// No member knew that before, and the last checkpoint follows.
 	case tr.Raised(exact.FlagCheckpoint) && tr.Raised(exact.FlagRegroup):
-		if step := g.replica.StateStep(); !g.ranksStep(step) { // see rankFirstStep
+		if step := g.replica.StateStep(); !g.ranking.ranksStep(step) { // see rankFirstStep
 			g.saver.ReportSkipped(step, saver.ErrRegroup)
 		}
 	case tr.Raised(exact.FlagCheckpoint) && g.replica.IsValidationDue() && g.protocol < protocol07:

@@ -43,19 +43,21 @@ type generation struct {
 	outgoing       [allreduce.CrossRing + 1]*countedLink
 	addedInOnePass int64 // bytes that the metrics have counted
 
-	prepared    atomic.Bool       // the replica is open
-	joined      atomic.Bool       // all members are connected and can agree on flags
-	flags       atomic.Uint32     // bits of the flags that this member raises in every trailer
-	storeTime   atomic.Int64      // nanoseconds that a drain may take longer, for a large state
-	trailer     *exact.Trailer    // of the newest step
-	compared    ringleader.Digest // of the state in the last comparison outside of a step
-	uncounted   int               // steps in which nothing counted
-	speed       speed
-	evaluations evaluations
-	background  sync.WaitGroup // of the last checkpoint, which waits for an evaluation
-	waiting     waiting
-	inheritance inheritance
-	origins     originWriter
+	prepared   atomic.Bool       // the replica is open
+	joined     atomic.Bool       // all members are connected and can agree on flags
+	flags      atomic.Uint32     // bits of the flags that this member raises in every trailer
+	storeTime  atomic.Int64      // nanoseconds that a drain may take longer, for a large state
+	trailer    *exact.Trailer    // of the newest step
+	compared   ringleader.Digest // of the state in the last comparison outside of a step
+	uncounted  int               // steps in which nothing counted
+	speed      speed
+	background sync.WaitGroup // of the last checkpoint, which waits for an evaluation
+	waiting    waiting
+	origins    originWriter
+
+	ranking     rankingRules
+	evaluator   *evaluator
+	inheritance *inheritance
 
 	protocol gangProtocol           // known once the ring is connected
 	stopped  atomic.Pointer[string] // why a validation ends the job; nil: none does
@@ -72,8 +74,11 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 	g := &generation{agent: a, assign: as, rank: rank, size: len(as.Members)}
 	g.ctx, g.leave = context.WithCancelCause(ctx)
 	g.asked, g.setAsked = context.WithCancel(g.ctx)
-	g.offerUnevaluated(as.Unevaluated)
-	g.offerUnevaluated(as.Unscored...)
+	g.ranking = newRankingRules(g)
+	g.evaluator = &evaluator{gen: g}
+	g.inheritance = newInheritance(g)
+	g.evaluator.offerUnevaluated(as.Unevaluated)
+	g.evaluator.offerUnevaluated(as.Unscored...)
 	g.spec, g.specErr = job.FromCanonical(as.Spec)
 	// The leader has checked it, if there is one.
 	g.origins.origin, _ = checkpoints.DecodeOrigin(as.Origin)
@@ -94,8 +99,8 @@ func (g *generation) newSaver(ctx context.Context, gang saver.Gang) *saver.Saver
 		},
 		Annotate:   g.origins.writeOrigin,
 		Inputs:     func() json.RawMessage { return g.replica.source.Model().Inputs },
-		AddResults: g.addResults, Evaluated: g.findReport, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
-		Asked: g.recordScores, Ranked: g.offerStored, Missed: g.noteUnshared, LacksLeader: a.lacksLeader, IsLeaving: a.draining.Load,
+		AddResults: g.addResults, Evaluated: g.evaluator.findReport, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
+		Asked: g.evaluator.recordScores, Ranked: g.evaluator.offerStored, Missed: g.noteUnshared, LacksLeader: a.lacksLeader, IsLeaving: a.draining.Load,
 	})
 }
 
@@ -130,7 +135,7 @@ func (g *generation) run() outcome {
 	out.deviceErr = deviceErr
 	g.leave(nil)
 	g.background.Wait()
-	g.evaluations.wait()
+	g.evaluator.wait()
 	g.replica.flushLog()
 	return out
 }
@@ -151,7 +156,7 @@ func (g *generation) train(ctx context.Context) error {
 		return g.storeAndLeave(ctx)
 	}
 	defer g.beginCurves()()
-	if err := g.rankFirstStep(&backlog); err != nil {
+	if err := g.evaluator.rankFirstStep(&backlog); err != nil {
 		return err
 	}
 	for g.replica.StateStep() < g.lastStep() {
@@ -174,10 +179,10 @@ func (g *generation) train(ctx context.Context) error {
 		if done, err := g.followFlags(ctx); done || err != nil {
 			return err
 		}
-		if err := g.startEvaluation(); err != nil {
+		if err := g.evaluator.startEvaluation(); err != nil {
 			return err
 		}
-		if err := g.awaitBacklog(ctx); err != nil {
+		if err := g.evaluator.awaitBacklog(ctx); err != nil {
 			return err
 		}
 	}

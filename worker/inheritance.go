@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
@@ -25,41 +26,57 @@ import (
 
 // inheritance belongs to the saver's goroutine, except for storing.
 type inheritance struct {
+	url     string // of the checkpoint that the job resumes; empty: there is nothing to inherit
+	spec    *job.Spec
+	rules   rankingRules
+	origins *originWriter
+	curves  *curves.Recorder
+	open    func(ctx context.Context, url string) (checkpoints.Store, error)
+	note    func(text string) // adds a line to the job's history
+
 	isDone  bool
 	found   *rpcpb.Inheritance // nil: nothing
 	storing atomic.Int64       // the step of the newest checkpoint that the generation has begun
 }
 
-// completeStore implements saver.Config.Complete. A checkpoint is worth more than the inheritance,
-// so a run that cannot be read costs only a note.
-func (g *generation) completeStore(ctx context.Context, store checkpoints.Store) error {
-	if err := g.copyProject(ctx, store); err != nil {
-		return err
+func newInheritance(g *generation) *inheritance {
+	return &inheritance{
+		url:     g.assign.InheritUrl,
+		spec:    &g.spec,
+		rules:   g.ranking,
+		origins: &g.origins,
+		curves:  &g.agent.curves,
+		open:    g.agent.cfg.OpenStore,
+		note:    func(text string) { g.replica.note(text) },
 	}
-	url := g.assign.InheritUrl
-	if g.inheritance.isDone || !checkpoints.IsDir(url) {
+}
+
+// inheritOnce gives the job's store its inheritance, unless that is done. A checkpoint is worth
+// more than the inheritance, so a run that cannot be read costs only a note.
+func (in *inheritance) inheritOnce(ctx context.Context, store checkpoints.Store) error {
+	if in.isDone || !checkpoints.IsDir(in.url) {
 		return nil
 	}
-	parent, dir := path.Split(url)
-	run := saver.Store{URL: strings.TrimSuffix(parent, "/"), Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
+	parent, dir := path.Split(in.url)
+	run := saver.Store{URL: strings.TrimSuffix(parent, "/"), Open: in.open, Limit: time.Duration(in.spec.How.Deadlines.Store)}
 	err := run.Use(ctx, func(ctx context.Context, from checkpoints.Store) (err error) {
-		g.inheritance.found, err = g.inheritBest(ctx, from, store, dir)
+		in.found, err = in.inheritBest(ctx, from, store, dir)
 		return err
 	})
 	if err != nil && ctx.Err() != nil {
 		return err
 	} else if err != nil {
-		g.replica.note(fmt.Sprintf("the best checkpoint of this job is that of its own steps, and %s may have a better one: %v", run.URL, err))
+		in.note(fmt.Sprintf("the best checkpoint of this job is that of its own steps, and %s may have a better one: %v", run.URL, err))
 	}
-	g.inheritance.isDone = true
+	in.isDone = true
 	return nil
 }
 
 // inheritBest copies the best checkpoints of a run up to the one in dir, and describes all that the
 // job's store then has of that run.
-func (g *generation) inheritBest(ctx context.Context, from, to checkpoints.Store, dir string) (*rpcpb.Inheritance, error) {
+func (in *inheritance) inheritBest(ctx context.Context, from, to checkpoints.Store, dir string) (*rpcpb.Inheritance, error) {
 	m, _, err := checkpoints.ReadManifest(ctx, from, dir)
-	if err != nil || m.Job != g.spec.What.Digest() {
+	if err != nil || m.Job != in.spec.What.Digest() {
 		return nil, err
 	}
 	record, errRecord := checkpoints.ReadRecord(ctx, from, dir, m)
@@ -69,7 +86,7 @@ func (g *generation) inheritBest(ctx context.Context, from, to checkpoints.Store
 	if to.URL() != from.URL() {
 		stores = append(stores, to)
 	}
-	ranking, errRanking := curves.ReadRanking(ctx, g.spec.Metric(), record, m.Step, stores...)
+	ranking, errRanking := curves.ReadRanking(ctx, in.spec.Metric(), record, m.Step, stores...)
 	if errors.Is(errRanking, checkpoints.ErrCorrupt) && ranking.Scores != nil {
 		errRanking = nil // checkpoints without a score are kept
 	}
@@ -77,13 +94,13 @@ func (g *generation) inheritBest(ctx context.Context, from, to checkpoints.Store
 		return nil, err
 	}
 	maps.Copy(offered, present)
-	for _, step := range g.chooseInherited(&ranking, slices.Sorted(maps.Keys(offered))) {
+	for _, step := range in.chooseInherited(&ranking, slices.Sorted(maps.Keys(offered))) {
 		// The gang itself writes the checkpoint that it is storing.
-		if present[step] == nil && int64(step) != g.inheritance.storing.Load() {
+		if present[step] == nil && int64(step) != in.storing.Load() {
 			if err := checkpoints.Copy(ctx, from, to, offered[step].Directory); err != nil {
 				return nil, err
 			}
-			if err := g.origins.writeOrigin(ctx, to, offered[step].Directory, false); err != nil {
+			if err := in.origins.writeOrigin(ctx, to, offered[step].Directory, false); err != nil {
 				return nil, err
 			}
 		}
@@ -95,8 +112,8 @@ func (g *generation) inheritBest(ctx context.Context, from, to checkpoints.Store
 		c := present[step]
 		if score, known := ranking.Scores[step]; known {
 			c.Score = &score
-			g.agent.curves.AddEvaluation(curves.Entry{Step: step, Time: time.Now(), Score: &curves.Score{Metric: metric, Value: metric.Orient(score)}})
-		} else if g.mayBeBest(&ranking, step) {
+			in.curves.AddEvaluation(curves.Entry{Step: step, Time: time.Now(), Score: &curves.Score{Metric: metric, Value: metric.Orient(score)}})
+		} else if in.mayBeBest(&ranking, step) {
 			found.Unscored = append(found.Unscored, c.Step)
 		}
 		found.Checkpoints = append(found.Checkpoints, c)
@@ -130,19 +147,19 @@ func listRun(ctx context.Context, store checkpoints.Store, last *checkpoints.Man
 
 // chooseInherited returns those of some increasing steps that the job's retention would keep as the
 // best, and those whose evaluations a stop may have abandoned.
-func (g *generation) chooseInherited(ranking *curves.Ranking, steps []ringleader.Step) (chosen []ringleader.Step) {
+func (in *inheritance) chooseInherited(ranking *curves.Ranking, steps []ringleader.Step) (chosen []ringleader.Step) {
 	scored := slices.DeleteFunc(ranking.ListSteps(), func(s ringleader.Step) bool { _, found := slices.BinarySearch(steps, s); return !found })
-	n := min(g.spec.CountBest(), len(scored))
-	if chosen = slices.Clone(scored[:n]); g.spec.GuessesBest() {
+	n := min(in.spec.CountBest(), len(scored))
+	if chosen = slices.Clone(scored[:n]); in.spec.GuessesBest() {
 		chosen = append(chosen, scored[len(scored)-n:]...)
 	}
 	evaluated := slices.Max(append(scored, 0))
-	every := ringleader.Step(g.spec.How.Evaluate.Every)
-	if i := slices.IndexFunc(steps, func(s ringleader.Step) bool { return s > evaluated && every > 0 && s%every == 0 }); i >= 0 && !g.spec.What.Stops() {
+	every := ringleader.Step(in.spec.How.Evaluate.Every)
+	if i := slices.IndexFunc(steps, func(s ringleader.Step) bool { return s > evaluated && every > 0 && s%every == 0 }); i >= 0 && !in.spec.What.Stops() {
 		chosen = append(chosen, steps[i])
 	}
 	for _, step := range steps {
-		if _, isScored := ranking.Scores[step]; !isScored && g.ranksStep(step) && !slices.Contains(chosen, step) {
+		if _, isScored := ranking.Scores[step]; !isScored && in.rules.ranksStep(step) && !slices.Contains(chosen, step) {
 			chosen = append(chosen, step)
 		}
 	}
@@ -150,13 +167,13 @@ func (g *generation) chooseInherited(ranking *curves.Ranking, steps []ringleader
 }
 
 // mayBeBest tells whether retention must keep a checkpoint whose score is unknown.
-func (g *generation) mayBeBest(ranking *curves.Ranking, step ringleader.Step) bool {
-	isValidated := isMultiple(step, g.replica.source.Model().ValidateEvery)
+func (in *inheritance) mayBeBest(ranking *curves.Ranking, step ringleader.Step) bool {
+	isValidated := in.rules.validatesStep(step)
 	switch {
-	case g.spec.What.Stops():
-		return isValidated && (step >= ranking.Settled || g.spec.CountBest() > 1)
+	case in.spec.What.Stops():
+		return isValidated && (step >= ranking.Settled || in.spec.CountBest() > 1)
 	case len(ranking.Scores) == 0: // the run may have had another metric, at other steps
 		return true
 	}
-	return isValidated || isMultiple(step, ringleader.Step(g.spec.How.Evaluate.Every))
+	return isValidated || isMultiple(step, ringleader.Step(in.spec.How.Evaluate.Every))
 }

@@ -94,6 +94,14 @@ func (s listingStore) Sweep(ctx context.Context, prefix string, before time.Time
 	return 0, nil
 }
 
+// completeStore implements saver.Config.Complete.
+func (g *generation) completeStore(ctx context.Context, store checkpoints.Store) error {
+	if err := g.copyProject(ctx, store); err != nil {
+		return err
+	}
+	return g.inheritance.inheritOnce(ctx, store)
+}
+
 // copyProject gives the job's store a copy of its uploaded project, without which no checkpoint
 // could be exported after the cluster is gone. A checkpoint is worth more than the copy, so an
 // archive that cannot be read is only logged.

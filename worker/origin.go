@@ -101,7 +101,7 @@ func (g *generation) reportRecordedEnd() {
 		Users: total.Users, Tokens: total.Tokens, TimeMs: time.Now().UnixMilli(),
 	}
 	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
-	g.evaluations.start(func() {
+	g.evaluator.start(func() {
 		// The job also ends without its loss.
 		_ = store.UseOnce(g.ctx, func(ctx context.Context, store checkpoints.Store) error {
 			origin, err := checkpoints.ReadOrigin(ctx, store, path.Base(as.ResumeUrl))

@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/worker/engine"
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
@@ -75,7 +76,7 @@ func (g *generation) holdRounds(
 // it has returned on all members. A stop ends the context of evaluate on all of them: the caller
 // passes the error to followInterruption.
 func (g *generation) awaitEvaluation(ctx context.Context, step ringleader.Step, cause string, evaluate func(context.Context)) error {
-	return g.awaitCall(ctx, step, cause, g.evaluations.ended(), evaluate)
+	return g.awaitCall(ctx, step, cause, g.evaluator.ended(), evaluate)
 }
 
 // awaitUpdate returns engine.Work.Await for the next step.
@@ -181,4 +182,17 @@ func (g *generation) resendWaiting() {
 
 func (g *generation) sendWaiting(m *rpcpb.Waiting) {
 	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Waiting{Waiting: m}})
+}
+
+// holdGang waits for a condition of this member. The others wait in their next step meanwhile.
+func (g *generation) holdGang(ctx context.Context, isOver func() bool) error {
+	living, end := engine.WhileGroupLives(ctx, g.group)
+	for tick := time.Tick(roundInterval / 5); !isOver(); g.agent.heartbeat.Add(1) {
+		select {
+		case <-tick:
+		case <-living.Done():
+			return end(living.Err())
+		}
+	}
+	return end(nil)
 }

@@ -17,25 +17,25 @@ import (
 )
 
 // offerUnevaluated takes checkpoints whose evaluations the leader misses. They may be nil.
-func (g *generation) offerUnevaluated(missed ...*rpcpb.CheckpointInfo) {
+func (ev *evaluator) offerUnevaluated(missed ...*rpcpb.CheckpointInfo) {
 	for _, c := range missed {
 		if c != nil {
-			g.offerStored(ringleader.Step(c.Step), c.Directory)
+			ev.offerStored(ringleader.Step(c.Step), c.Directory)
 		}
 	}
 }
 
 // offerStored has rank 0 evaluate a checkpoint, unless it has begun to evaluate its step.
-func (g *generation) offerStored(step ringleader.Step, dir string) {
-	if g.rank == 0 {
-		g.evaluations.unevaluated.Store(int64(step), dir)
+func (ev *evaluator) offerStored(step ringleader.Step, dir string) {
+	if ev.gen.rank == 0 {
+		ev.unevaluated.Store(int64(step), dir)
 	}
 }
 
 // queueUnevaluated evaluates the offered checkpoints in the background.
-func (g *generation) queueUnevaluated() {
-	if repeat := g.takeUnevaluated(g.replica.StateStep()); repeat != nil {
-		g.evaluations.start(func() { repeat(g.ctx) })
+func (ev *evaluator) queueUnevaluated() {
+	if repeat := ev.takeUnevaluated(ev.gen.replica.StateStep()); repeat != nil {
+		ev.start(func() { repeat(ev.gen.ctx) })
 	}
 }
 
@@ -46,66 +46,66 @@ const maxBacklog = 4
 
 // awaitBacklog holds the gang after a ranked step until the evaluations have caught up. If a member
 // is asked to stop, the gang goes on to the next step, which takes care of that.
-func (g *generation) awaitBacklog(ctx context.Context) error {
-	step := g.replica.StateStep()
-	if g.protocol < protocol09 || !g.ranksStep(step) || step >= g.lastStep() {
+func (ev *evaluator) awaitBacklog(ctx context.Context) error {
+	step := ev.gen.replica.StateStep()
+	if ev.gen.protocol < protocol09 || !ev.gen.ranking.ranksStep(step) || step >= ev.gen.lastStep() {
 		return nil
 	}
 	caughtUp := make(chan struct{})
-	if backlog := g.evaluations.backlog; len(backlog) > maxBacklog {
+	if backlog := ev.backlog; len(backlog) > maxBacklog {
 		caughtUp = backlog[0]
 	} else {
 		close(caughtUp)
 	}
-	return g.holdRounds(ctx, step, history.CauseBacklog, caughtUp, roundLanes, func(sums []int64) (bool, error) {
-		return sums[laneDone] == int64(g.size) || slices.Max(sums[laneCancel:]) > 0, nil
+	return ev.gen.holdRounds(ctx, step, history.CauseBacklog, caughtUp, roundLanes, func(sums []int64) (bool, error) {
+		return sums[laneDone] == int64(ev.gen.size) || slices.Max(sums[laneCancel:]) > 0, nil
 	})
 }
 
 // extendBacklog returns n channels, which the caller closes as it evaluates that many stored steps.
-func (e *evaluations) extendBacklog(n int) (added []chan struct{}) {
+func (ev *evaluator) extendBacklog(n int) (added []chan struct{}) {
 	for range n {
 		added = append(added, make(chan struct{}))
 	}
-	e.backlog = append(e.backlog, added...)
-	e.backlog = e.backlog[max(0, len(e.backlog)-maxBacklog-1):]
+	ev.backlog = append(ev.backlog, added...)
+	ev.backlog = ev.backlog[max(0, len(ev.backlog)-maxBacklog-1):]
 	return added
 }
 
 // takeUnevaluated returns a function that evaluates the offered checkpoints before a step, or nil
 // if there are none.
-func (g *generation) takeUnevaluated(before ringleader.Step) func(context.Context) {
+func (ev *evaluator) takeUnevaluated(before ringleader.Step) func(context.Context) {
 	dirs := map[ringleader.Step]string{}
-	for key, dir := range g.evaluations.unevaluated.Range {
+	for key, dir := range ev.unevaluated.Range {
 		step := ringleader.Step(key.(int64))
 		if step >= before {
 			continue
 		}
-		g.evaluations.unevaluated.Delete(key)
+		ev.unevaluated.Delete(key)
 		// The gang repeats a validation itself.
-		if _, isBegun := g.evaluations.begun.LoadOrStore(key, true); !isBegun && !isMultiple(step, g.replica.source.Model().ValidateEvery) {
+		if _, isBegun := ev.begun.LoadOrStore(key, true); !isBegun && !ev.gen.ranking.validatesStep(step) {
 			dirs[step] = dir.(string)
 		}
 	}
 	if len(dirs) == 0 {
 		return nil
 	}
-	evaluated := g.evaluations.extendBacklog(len(dirs))
+	evaluated := ev.extendBacklog(len(dirs))
 	return func(ctx context.Context) {
 		for i, step := range slices.Sorted(maps.Keys(dirs)) {
-			e, err := g.evaluateStored(training.WithStep(ctx, step), dirs[step])
-			if g.spec.What.Stops() {
+			e, err := ev.evaluateStored(training.WithStep(ctx, step), dirs[step])
+			if ev.gen.spec.What.Stops() {
 				e.Score = math.NaN()
 			}
-			if err != nil && g.ranksStep(step) {
+			if err != nil && ev.gen.ranking.ranksStep(step) {
 				err = fmt.Errorf("%w; step %d is unranked", err, step)
 			}
 			if ctx.Err() != nil {
 				return
 			} else if errors.Is(err, errOneModel) {
-				g.skipEvaluation(step, err.Error())
+				ev.skipEvaluation(step, err.Error())
 			} else {
-				g.endEvaluation(step, e, err)
+				ev.endEvaluation(step, e, err)
 			}
 			close(evaluated[i])
 		}
@@ -113,22 +113,22 @@ func (g *generation) takeUnevaluated(before ringleader.Step) func(context.Contex
 }
 
 // canEvaluateStored tells whether the device has room for a second model.
-func (g *generation) canEvaluateStored() bool {
-	m := g.replica.source.Model()
+func (ev *evaluator) canEvaluateStored() bool {
+	m := ev.gen.replica.source.Model()
 	return m.Keeper == nil || m.EvaluateStored != nil
 }
 
 var errOneModel = errors.New("a stop has abandoned it, and the device has no room for a second model")
 
 // evaluateStored scores a checkpoint in the job's store.
-func (g *generation) evaluateStored(ctx context.Context, dir string) (training.Evaluation, error) {
-	source := g.replica.source
+func (ev *evaluator) evaluateStored(ctx context.Context, dir string) (training.Evaluation, error) {
+	source := ev.gen.replica.source
 	m := source.Model()
-	if !g.canEvaluateStored() {
+	if !ev.canEvaluateStored() {
 		return training.Evaluation{}, errOneModel
 	}
 	var st *checkpoints.State
-	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
+	store := saver.Store{URL: ev.gen.spec.How.Store, Open: ev.gen.agent.cfg.OpenStore, Limit: ev.gen.storeLimit()}
 	if err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
 		st, _, err = checkpoints.Load(ctx, store, dir)
 		return err

@@ -36,8 +36,8 @@ func (g *generation) validateState(ctx context.Context) error {
 			"want no times or random numbers of its own among the numbers", v.Step, v.Text, v.Unrepeated))
 	}
 	if g.rank == 0 {
-		g.reportEvaluation(v.Step, v.Evaluation, nil)
-		g.recordEvaluation(v.Step, v.Evaluation)
+		g.evaluator.reportEvaluation(v.Step, v.Evaluation, nil)
+		g.evaluator.recordEvaluation(v.Step, v.Evaluation)
 	}
 	r.evaluated.Store(int64(v.Step))
 	isAsked := g.owesCheckpoint
@@ -72,6 +72,6 @@ func (g *generation) runValidation(ctx context.Context) (*engine.Validated, erro
 	if g.flags.Load()&(1<<exact.FlagDrain|1<<exact.FlagCancel) != 0 {
 		g.leave(errLeftValidation)
 	}
-	g.evaluations.wait()
+	g.evaluator.wait()
 	return r.Validate(ctx, g.group)
 }
