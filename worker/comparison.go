@@ -81,7 +81,7 @@ func (g *generation) copiesOutvoteHolders(outvoted []ringleader.Rank) bool {
 			lost++
 		}
 	}
-	return !g.joined.Load() && lost > 0 && 2*lost >= len(holders)
+	return !g.stage.hasJoined() && lost > 0 && 2*lost >= len(holders)
 }
 
 // doubtRanks returns the fault after which the states of these members are given to no one.

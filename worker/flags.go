@@ -29,9 +29,10 @@ func (g *generation) raiseFlag(f exact.Flag) {
 // without rounds.
 func (g *generation) raiseToLeave(f exact.Flag) {
 	g.raiseFlag(f)
-	if !g.joined.Load() {
+	switch g.stage.current() {
+	case stagePreparing, stageJoining:
 		g.leave(errNotJoined)
-	} else if g.validatesAlone.Load() {
+	case stageValidatingAlone:
 		g.leave(errLeftValidation)
 	}
 }
@@ -46,7 +47,7 @@ func (g *generation) requestDrain() {
 // leaves when the replica is open: see prepareReplica.
 func (g *generation) requestRegroup() {
 	g.raiseFlag(exact.FlagRegroup)
-	if g.prepared.Load() && !g.joined.Load() {
+	if g.stage.current() == stageJoining {
 		g.leave(errNotJoined)
 	}
 }

@@ -43,8 +43,7 @@ type generation struct {
 	outgoing       [allreduce.CrossRing + 1]*countedLink
 	addedInOnePass int64 // bytes that the metrics have counted
 
-	prepared   atomic.Bool       // the replica is open
-	joined     atomic.Bool       // all members are connected and can agree on flags
+	stage      sharedStage
 	flags      atomic.Uint32     // bits of the flags that this member raises in every trailer
 	storeTime  atomic.Int64      // nanoseconds that a drain may take longer, for a large state
 	trailer    *exact.Trailer    // of the newest step
@@ -65,8 +64,7 @@ type generation struct {
 	asked    context.Context
 	setAsked context.CancelFunc
 
-	// Members of version 0.6 make no rounds during a validation, and store its step after it.
-	validatesAlone atomic.Bool
+	// Members of version 0.6 store the step of a validation only after the validation.
 	owesCheckpoint bool
 }
 
@@ -128,7 +126,7 @@ func (g *generation) run() outcome {
 		g.logSentBytes()
 	}
 	g.saver.Close()
-	if g.joined.Load() {
+	if g.stage.hasJoined() {
 		g.replica.backlog = g.saver.TakeBacklog()
 	}
 	out := g.explainEnd(err)
@@ -207,7 +205,7 @@ func (g *generation) joinGang(ctx context.Context) error {
 	if err := g.joinRing(ctx); err != nil {
 		return err
 	}
-	g.joined.Store(true)
+	g.stage.enter(stageTraining)
 	g.agent.cfg.Observer.Joined(g.membership())
 	return nil
 }
@@ -243,7 +241,7 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 		return g.blameSelf(err)
 	}
 	g.storeTime.Store(int64(g.saver.SlowTime(g.replica.Size())))
-	g.prepared.Store(true)
+	g.stage.enter(stageJoining)
 	if g.flags.Load()>>exact.FlagRegroup&1 == 0 {
 		return nil
 	}

@@ -48,7 +48,7 @@ func (g *generation) describeHolding(err error) *rpcpb.Holding {
 // them.
 func (g *generation) holdsUncomparedCopy() bool {
 	as := g.assign
-	return !g.joined.Load() && len(as.Holders) > 1 && !slices.Contains(as.Holders, int32(g.rank)) &&
+	return !g.stage.hasJoined() && len(as.Holders) > 1 && !slices.Contains(as.Holders, int32(g.rank)) &&
 		g.replica.StateStep() == ringleader.Step(as.ResumeStep)
 }
 

@@ -67,8 +67,8 @@ func (g *generation) runValidation(ctx context.Context) (*engine.Validated, erro
 	}
 	// A member that leaves ends the others' validations, and the leader has the state stored.
 	defer g.announceWait(history.CauseValidation, step)()
-	g.validatesAlone.Store(true)
-	defer g.validatesAlone.Store(false)
+	g.stage.enter(stageValidatingAlone)
+	defer g.stage.enter(stageTraining)
 	if g.flags.Load()&(1<<exact.FlagDrain|1<<exact.FlagCancel) != 0 {
 		g.leave(errLeftValidation)
 	}

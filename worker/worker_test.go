@@ -129,13 +129,13 @@ func TestRaiseToLeave(t *testing.T) {
 	if g.ctx.Err() != nil {
 		t.Error("a member that opens its replica does not finish")
 	}
-	g.prepared.Store(true)
+	g.stage.enter(stageJoining)
 	g.requestChange(rpcpb.ChangeAction_CHANGE_ACTION_REGROUP)
 	if cause := context.Cause(g.ctx); !errors.Is(cause, errNotJoined) {
 		t.Errorf("asked to leave before all members are connected: %v, want %v", cause, errNotJoined)
 	}
 	g = testGeneration(t, 2, 0)
-	g.joined.Store(true)
+	g.stage.enter(stageTraining)
 	g.requestDrain()
 	if g.ctx.Err() != nil {
 		t.Error("a member that was asked to leave did not wait for the others")
