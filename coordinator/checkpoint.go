@@ -245,8 +245,8 @@ func (l *leadership) failCheckpoint(j *logpb.Job, worker string, m *rpcpb.Checkp
 			return err
 		}
 	}
-	if _, known := l.unstored[j.Id]; !known && (m.Final || j.Wish == logpb.JobAction_JOB_ACTION_PAUSE) {
-		l.unstored[j.Id] = l.c.cfg.Now()
+	if t := l.trackJob(j.Id); t.unstored.IsZero() && (m.Final || j.Wish == logpb.JobAction_JOB_ACTION_PAUSE) {
+		t.unstored = l.c.cfg.Now()
 	}
 	if m.Final {
 		if err := l.markFinishing(j); err != nil {

@@ -29,13 +29,13 @@ type partsOfGeneration struct {
 const maxStepsInFlight = 4
 
 func (l *leadership) partsOf(j *logpb.Job) *partsOfGeneration {
-	g := l.gathering[j.Id]
+	g := l.trackJob(j.Id).parts
 	if now := state.Current(j).Number; g == nil || g.generation != now {
 		g = &partsOfGeneration{
 			generation: now, steps: map[int64]map[string]*rpcpb.PartsWritten{}, evaluated: map[int64]bool{},
 			outdated: map[string]bool{},
 		}
-		l.gathering[j.Id] = g
+		l.trackJob(j.Id).parts = g
 	}
 	return g
 }
@@ -116,11 +116,12 @@ func (l *leadership) noteStandIn(j *logpb.Job, writer string, parts map[string]*
 
 // sendWriteManifest has the newest checkpoint completed for which all members have reported.
 func (l *leadership) sendWriteManifest(j *logpb.Job, g *logpb.Generation) {
-	step, files := l.gathering[j.Id].newestComplete(g)
+	parts := l.trackJob(j.Id).parts
+	step, files := parts.newestComplete(g)
 	if step < 0 {
 		return
 	}
-	writer, _ := l.gathering[j.Id].chooseWriter(g, step)
+	writer, _ := parts.chooseWriter(g, step)
 	s, key := l.sessions[writer], stepKey{j.Id, g.Number, step}
 	if s == nil || s.manifest == key {
 		return
@@ -131,7 +132,7 @@ func (l *leadership) sendWriteManifest(j *logpb.Job, g *logpb.Generation) {
 	})
 	files = slices.CompactFunc(files, func(a, b *rpcpb.FileInfo) bool { return a.Name == b.Name && a.Sha256 == b.Sha256 })
 	m := &rpcpb.WriteManifest{JobId: j.Id, Generation: g.Number, Step: step, Files: files}
-	if m.TakesTurns = l.gathering[j.Id].steps[step][writer].StandsIn; m.TakesTurns {
+	if m.TakesTurns = parts.steps[step][writer].StandsIn; m.TakesTurns {
 		m.Scored, m.Metric = listScored(j)
 	}
 	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_WriteManifest{WriteManifest: m}})

@@ -113,7 +113,7 @@ func (l *leadership) sendToGang(j *logpb.Job) {
 			l.sessions[m.WorkerId].sendChange(changeKey{j.Id, g.Number, changeAction(ask.Action)})
 		}
 	}
-	if l.gathering[j.Id] != nil {
+	if l.trackJob(j.Id).parts != nil {
 		l.sendWriteManifest(j, g)
 	}
 }

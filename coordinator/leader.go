@@ -47,27 +47,22 @@ type leadership struct {
 	// a worker has attached, detached or begun to drain since the last publishKnowledge
 	attachedChanged bool
 	// by worker: what the worker reported, also after its stream ended
-	workers  map[string]schedule.Worker
-	progress map[string]*rpcpb.Progress // by job: the newest of the current generation
-	halts    map[string]*rpcpb.Waiting  // by job: why its current generation makes no steps
-	curves   curves                     // shared
-	drained  drainedWorkers             // shared
-	// by job: the last progress that was written to the log
-	marked     map[string]mark
-	paces      map[slowMember]pace
-	links      map[string]gangLinks            // by job
-	gathering  map[string]*partsOfGeneration   // by job: checkpoints that are being written
-	asks       map[string]schedule.Ask         // by job: what the scheduler asks of the gang
-	prepares   map[string]schedule.Preparation // by worker that should prepare for a job
-	dismissed  map[string]bool                 // draining workers that may end
-	notes      map[string]string
-	waits      map[string]schedule.Wait
-	plans      map[string]schedule.Plan
-	idleSince  map[string]time.Time
+	workers map[string]schedule.Worker
+	jobs    map[string]*trackedJob // by id; see trackJob
+	curves  curves                 // shared
+	drained drainedWorkers         // shared
+
+	// The scheduler's last decision, which the next one replaces as a whole.
+	asks      map[string]schedule.Ask         // by job: what the scheduler asks of the gang
+	prepares  map[string]schedule.Preparation // by worker that should prepare for a job
+	dismissed map[string]bool                 // draining workers that may end
+	notes     map[string]string
+	waits     map[string]schedule.Wait
+	plans     map[string]schedule.Plan
+	idleSince map[string]time.Time
+
 	exclusions schedule.Exclusions
 	paths      schedule.Paths
-	unstored   map[string]time.Time  // as schedule.View.Unstored
-	trained    map[string]*stopwatch // by job that has not ended
 }
 
 // event is a function that handles one event in the loop. An error ends the term.
@@ -131,9 +126,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 		c: c, term: term, began: time.Now(), since: c.cfg.Now(), events: make(chan event, maxEvents),
 		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
-		workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{}, halts: map[string]*rpcpb.Waiting{},
-		marked: map[string]mark{}, links: map[string]gangLinks{}, gathering: map[string]*partsOfGeneration{},
-		paces: map[slowMember]pace{}, unstored: map[string]time.Time{}, trained: map[string]*stopwatch{},
+		workers: map[string]schedule.Worker{}, jobs: map[string]*trackedJob{},
 	}
 	l.public.Store(&knowledge{})
 	c.running.Go(l.confirmCalls)
@@ -319,17 +312,21 @@ func (l *leadership) withdrawPauses(asks map[string]schedule.Ask) {
 func (l *leadership) scheduleView() schedule.View {
 	v := schedule.View{
 		State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{},
-		Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(), Plans: l.plans,
+		Unstored: map[string]time.Time{}, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(), Plans: l.plans,
 		Halted: map[string]uint64{}, Paths: &l.paths, IdleSince: l.idleSince,
 	}
-	for job, p := range l.progress {
-		if v.Steps[job] = (schedule.Progress{Generation: p.Generation, Step: p.Step}); p.Evaluates {
-			v.Halted[job] = p.Generation
+	for id, t := range l.jobs {
+		if p := t.progress; p != nil {
+			v.Steps[id] = schedule.Progress{Generation: p.Generation, Step: p.Step}
+			if p.Evaluates {
+				v.Halted[id] = p.Generation
+			}
 		}
-	}
-	for job, w := range l.halts {
-		if w.Cause == history.CauseValidation {
-			v.Halted[job] = w.Generation
+		if t.halt.GetCause() == history.CauseValidation {
+			v.Halted[id] = t.halt.Generation
+		}
+		if !t.unstored.IsZero() {
+			v.Unstored[id] = t.unstored
 		}
 	}
 	return v
@@ -347,20 +344,14 @@ func (l *leadership) isGone(worker string) bool { return l.c.fsm.View().Worker(w
 // forgetPast drops data of ended jobs, replaced generations and forgotten workers.
 func (l *leadership) forgetPast() {
 	v := l.c.fsm.View()
-	current := func(job string) uint64 {
-		if j := v.Job(job); j != nil && state.Live(j) {
-			return state.Current(j).Number
+	for id, t := range l.jobs {
+		if j := v.Job(id); j != nil {
+			t.forgetPast(j)
+		} else {
+			delete(l.jobs, id)
 		}
-		return 0
 	}
-	maps.DeleteFunc(l.gathering, func(job string, g *partsOfGeneration) bool { return g.generation != current(job) })
-	maps.DeleteFunc(l.links, func(job string, g gangLinks) bool { return g.generation != current(job) })
-	maps.DeleteFunc(l.halts, func(job string, w *rpcpb.Waiting) bool { return w.Generation != current(job) })
-	maps.DeleteFunc(l.progress, func(job string, _ *rpcpb.Progress) bool { return v.Job(job) == nil })
 	l.curves.forget(func(job string) bool { return v.Job(job) == nil })
-	maps.DeleteFunc(l.paces, func(p slowMember, _ pace) bool { return current(p.job) == 0 })
-	maps.DeleteFunc(l.unstored, func(job string, _ time.Time) bool { return current(job) == 0 })
-	maps.DeleteFunc(l.marked, func(job string, _ mark) bool { return current(job) == 0 })
 	if len(l.workers) > len(l.sessions) { // some are not attached
 		maps.DeleteFunc(l.workers, func(id string, w schedule.Worker) bool { return !w.Attached && l.isGone(id) })
 	}
@@ -369,7 +360,18 @@ func (l *leadership) forgetPast() {
 // publishKnowledge shows the services what has changed.
 func (l *leadership) publishKnowledge() {
 	old := l.public.Load()
-	p := &knowledge{notes: l.notes, waits: l.waits, progress: maps.Clone(l.progress), halts: maps.Clone(l.halts), attached: old.attached, loading: l.listLoading()}
+	p := &knowledge{
+		notes: l.notes, waits: l.waits, attached: old.attached, loading: l.listLoading(),
+		progress: make(map[string]*rpcpb.Progress, len(old.progress)), halts: map[string]*rpcpb.Waiting{},
+	}
+	for id, t := range l.jobs {
+		if t.progress != nil {
+			p.progress[id] = t.progress
+		}
+		if t.halt != nil {
+			p.halts[id] = t.halt
+		}
+	}
 	if l.attachedChanged {
 		l.attachedChanged, p.attached = false, make(map[string]attachedWorker, len(l.sessions))
 		for id, s := range l.sessions {
@@ -395,7 +397,7 @@ func (l *leadership) listLoading() map[string]string {
 			if w.Asked != "" {
 				loading[id] = w.Asked
 			}
-		case h.Step < 0 && l.progress[h.Job].GetGeneration() < h.Generation:
+		case h.Step < 0 && l.trackJob(h.Job).progress.GetGeneration() < h.Generation:
 			if j := v.GangOf(id); j != nil && !state.Current(j).StoreOnly {
 				loading[id] = h.Job
 			}

@@ -89,7 +89,7 @@ func (n *submission) admitPlaces(ctx context.Context, c *logpb.JobSubmitted, spe
 // newClearance tells a worker what to check before it touches the places of a job. A gang that
 // trains has passed these checks, and does not lose its state to a claim that is damaged later.
 func (l *leadership) newClearance(j *logpb.Job) *rpcpb.Clearance {
-	a, g, p := j.Demand.Admission, state.Current(j), l.progress[j.Id]
+	a, g, p := j.Demand.Admission, state.Current(j), l.trackJob(j.Id).progress
 	if a == nil || state.Live(j) && (len(g.Holders) > 0 || p.GetGeneration() == g.Number) {
 		return nil
 	}

@@ -65,7 +65,7 @@ func (l *leadership) recordInability(worker string, h *rpcpb.Holding) {
 		return
 	}
 	g := state.Current(j)
-	if p := l.progress[j.Id]; p.GetGeneration() == g.Number && p.Step > g.ResumeStep {
+	if p := l.trackJob(j.Id).progress; p.GetGeneration() == g.Number && p.Step > g.ResumeStep {
 		return // the gang has made steps with this member
 	}
 	if h.Step < 0 || len(g.Holders) == 0 && h.Step <= g.ResumeStep {
@@ -138,8 +138,10 @@ func (l *leadership) onWaiting(sess *session, m *rpcpb.Waiting) {
 	if j == nil || state.RankIn(state.Current(j), sess.id) != 0 {
 		return
 	}
-	if l.halts[j.Id] = m; m.Cause == "" {
-		delete(l.halts, j.Id)
+	t := l.trackJob(j.Id)
+	t.halt = m
+	if m.Cause == "" {
+		t.halt = nil
 	}
 }
 
@@ -180,23 +182,23 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		return nil
 	}
 	first := state.Current(j).ResumeStep
-	if before := l.progress[j.Id]; p.Step > first && (before.GetGeneration() != p.Generation || before.Step <= first) {
+	t := l.trackJob(j.Id)
+	if before := t.progress; p.Step > first && (before.GetGeneration() != p.Generation || before.Step <= first) {
 		l.due = true // the gang may grow after its first step
 		l.exclusions.RecordStep(l.c.cfg.Now(), j.Id, memberIDs(state.Current(j)))
 	}
-	l.progress[j.Id] = p
-	delete(l.unstored, j.Id)
-	delete(l.halts, j.Id)
+	t.progress = p
+	t.unstored = time.Time{}
+	t.halt = nil
 	l.curves.add(p)
 	if err := l.onPace(j, p); err != nil {
 		return err
 	}
 	now := l.c.cfg.Now()
-	last, known := l.marked[j.Id]
-	if !known {
-		last = mark{step: j.GetMark().GetStep(), at: now}
-		l.marked[j.Id] = last
+	if t.marked == nil {
+		t.marked = &mark{step: j.GetMark().GetStep(), at: now}
 	}
+	last := t.marked
 	if end := state.LastStep(j.Demand); end > 0 && p.Step >= end && !p.Evaluates {
 		if err := l.markFinishing(j); err != nil {
 			return err
@@ -205,7 +207,7 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		now.Sub(last.at) < markEvery && p.Step < last.step+markSteps {
 		return nil
 	}
-	l.marked[j.Id] = mark{p.Step, now}
+	t.marked = &mark{p.Step, now}
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_ProgressMarked{ProgressMarked: &logpb.ProgressMarked{
 		JobId: j.Id, Mark: &logpb.Mark{
 			Generation: p.Generation, Step: p.Step, Steps: p.Steps, Loss: p.Loss,

@@ -21,9 +21,6 @@ const (
 	slowTime   = 10 * time.Second
 )
 
-// slowMember names a worker in a job's gang.
-type slowMember struct{ job, worker string }
-
 // pace says whether the history calls a member slow, and since when the opposite has been true.
 type pace struct {
 	slow     bool
@@ -51,12 +48,15 @@ func (l *leadership) onPace(j *logpb.Job, p *rpcpb.Progress) error {
 	if len(p.ShardSeconds) != len(members) || len(members) < 2 || p.Step < state.Current(j).ResumeStep+slowAfter {
 		return nil
 	}
+	t := l.trackJob(j.Id)
+	if t.paces == nil {
+		t.paces = map[string]pace{}
+	}
 	now, sorted := l.c.cfg.Now(), slices.Sorted(slices.Values(p.ShardSeconds))
 	for r, m := range members {
 		own := p.ShardSeconds[r]
 		usual := medianOfOthers(sorted, own)
-		key := slowMember{j.Id, m.WorkerId}
-		is := l.paces[key]
+		is := t.paces[m.WorkerId]
 		if is.update(now, own > slowBegins*usual && usual > 0, own < slowEnds*usual) {
 			line := history.WorkerFast(m.WorkerId, p.Step)
 			if is.slow {
@@ -66,7 +66,7 @@ func (l *leadership) onPace(j *logpb.Job, p *rpcpb.Progress) error {
 				return err
 			}
 		}
-		l.paces[key] = is
+		t.paces[m.WorkerId] = is
 	}
 	return nil
 }

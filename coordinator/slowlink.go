@@ -36,14 +36,15 @@ func (l *leadership) onLinkLoad(sess *session, m *rpcpb.LinkLoad) error {
 	if j == nil || l.jobOfMember(m.JobId, m.Generation, m.To) == nil {
 		return nil
 	}
-	if l.links[j.Id].generation != m.Generation {
-		l.links[j.Id] = gangLinks{m.Generation, map[string]*linkPace{}}
+	t := l.trackJob(j.Id)
+	if t.links.generation != m.Generation {
+		t.links = gangLinks{m.Generation, map[string]*linkPace{}}
 	}
-	own, usual, changed := l.links[j.Id].add(l.c.cfg.Now(), sess.id, m)
+	own, usual, changed := t.links.add(l.c.cfg.Now(), sess.id, m)
 	if !changed {
 		return nil
 	}
-	v, step := l.c.fsm.View(), l.progress[j.Id].GetStep()
+	v, step := l.c.fsm.View(), t.progress.GetStep()
 	link := history.Link{From: sess.id, To: m.To, Machines: [2]string{schedule.DescribeMachine(v.Worker(sess.id)), schedule.DescribeMachine(v.Worker(m.To))}}
 	if own.slow {
 		return l.noteOnce(j.Id, history.LinkSlow(link, step, own.rate, usual))

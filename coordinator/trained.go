@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"maps"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
@@ -18,32 +17,28 @@ type stopwatch struct {
 // workers.
 func (l *leadership) measureTraining() map[string]time.Duration {
 	now, trained := l.c.cfg.Now(), map[string]time.Duration{}
-	unfinished := 0
 	for j := range l.c.fsm.View().Jobs() {
 		if state.Ended(j) {
 			continue
 		}
-		w := l.trained[j.Id]
+		w := l.trackJob(j.Id).trained
 		if w == nil {
 			w = &stopwatch{total: time.Duration(j.GetMark().GetTrainedMs()) * time.Millisecond, last: now}
-			l.trained[j.Id] = w
+			l.trackJob(j.Id).trained = w
 		}
 		if state.Live(j) {
 			w.total += now.Sub(w.last)
 		}
 		w.last = now
-		if unfinished++; j.Demand.TimeLimitMs > 0 {
+		if j.Demand.TimeLimitMs > 0 {
 			trained[j.Id] = w.total
 		}
-	}
-	if len(l.trained) > unfinished {
-		maps.DeleteFunc(l.trained, func(job string, _ *stopwatch) bool { return l.isOver(job) })
 	}
 	return trained
 }
 
 func (l *leadership) trainedMs(job string) int64 {
-	if w := l.trained[job]; w != nil {
+	if w := l.trackJob(job).trained; w != nil {
 		return w.total.Milliseconds()
 	}
 	return 0
