@@ -33,6 +33,7 @@ func noError(t *testing.T, err error) {
 type member struct {
 	Recorder
 	store *mem.Store
+	run   int
 }
 
 // train records the steps after one up to another. The loss of a step is 1/step.
@@ -40,7 +41,7 @@ func (m *member) train(number ringleader.Generation, rank0 bool, after, last rin
 	m.Begin("job-a", after)
 	if rank0 {
 		defer m.Store(Target{Open: func(context.Context) (checkpoints.Store, error) { return m.store, nil },
-			Limit: time.Second, Generation: number, Step: after, Log: slog.New(slog.DiscardHandler)}).End()
+			Limit: time.Second, Generation: number, Step: after, Run: m.run, Log: slog.New(slog.DiscardHandler)}).End()
 	}
 	for s := after + 1; s <= last; s++ {
 		time.Sleep(10 * time.Millisecond)
@@ -170,7 +171,7 @@ func TestEvaluations(t *testing.T) {
 func TestDamage(t *testing.T) {
 	ctx, store := t.Context(), mem.New()
 	for i := range 3 {
-		file := encodeFile(ringleader.Step(2*i+1), time.Now(), []Entry{
+		file := encodeFile(0, ringleader.Step(2*i+1), time.Now(), []Entry{
 			{Step: ringleader.Step(2*i + 1), Values: []Value{{Loss, 1}}}, {Step: ringleader.Step(2*i + 2), Values: []Value{{Loss, 1}}}})
 		if i == 1 {
 			file[len(file)-1] ^= 1
@@ -185,7 +186,7 @@ func TestDamage(t *testing.T) {
 
 // FuzzDecode: no file makes decodeFile panic.
 func FuzzDecode(f *testing.F) {
-	f.Add(encodeFile(3, time.Now(), []Entry{{Step: 3, Values: []Value{{Loss, 1}}}}))
+	f.Add(encodeFile(0, 3, time.Now(), []Entry{{Step: 3, Values: []Value{{Loss, 1}}}}))
 	f.Add(appendRecord(nil, []byte{0x2a, 2, 0x0a, 9}))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		_, _ = decodeFile(file)
@@ -215,7 +216,7 @@ func BenchmarkRead(b *testing.B) {
 		for s := range 1000 {
 			entries = append(entries, Entry{Step: ringleader.Step(1000*f + s + 1), Time: time.Now(), Values: []Value{{Loss, 1}, {LearningRate, 1}, {GradientNorm, 1}, {UsersPerSecond, 1}}})
 		}
-		file := encodeFile(entries[0].Step, time.Now(), entries)
+		file := encodeFile(0, entries[0].Step, time.Now(), entries)
 		if err := store.Put(b.Context(), fileName(int64(f), 1, 0), bytes.NewReader(file), int64(len(file)), nil, false); err != nil {
 			b.Fatal(err)
 		}

@@ -25,6 +25,8 @@ const (
 
 	// A Score as JSON. TensorBoard does not know the field, and passes over it.
 	eventScore protowire.Number = 1000
+	// The number of the file's run, in its first event. TensorBoard passes over this field too.
+	eventRun protowire.Number = 1001
 
 	summaryValue protowire.Number = 1 // repeated Summary.Value
 	valueTag     protowire.Number = 1 // string
@@ -74,9 +76,15 @@ func encodeValues(values []Value) (summary []byte) {
 	return summary
 }
 
-// encodeFile returns a file that replaces what earlier files say about steps from first on.
-func encodeFile(first ringleader.Step, at time.Time, entries []Entry) []byte {
-	file := appendRecord(nil, encodeEvent(0, at, eventVersion, []byte(fileVersion)))
+// encodeFile returns a file that replaces what earlier files say about steps from first on. The
+// file records its run, unless that is 0.
+func encodeFile(run int, first ringleader.Step, at time.Time, entries []Entry) []byte {
+	head := encodeEvent(0, at, eventVersion, []byte(fileVersion))
+	if run != 0 {
+		head = protowire.AppendTag(head, eventRun, protowire.VarintType)
+		head = protowire.AppendVarint(head, uint64(run))
+	}
+	file := appendRecord(nil, head)
 	file = appendRecord(file, encodeEvent(first, at, eventSession, sessionStart))
 	for _, e := range entries {
 		event := encodeEvent(e.Step, e.Time, eventSummary, encodeValues(e.Values))
@@ -96,6 +104,16 @@ type event struct {
 	start  bool    // a sessionStart
 	values []Value
 	score  *Score
+	run    int // 0: the event records none
+}
+
+// isOfOtherRun tells whether the events of a file record a run, and not the given one. The run 0
+// stands for all runs.
+func isOfOtherRun(file []event, run int) bool {
+	if run == 0 || len(file) == 0 {
+		return false
+	}
+	return file[0].run != 0 && file[0].run != run
 }
 
 var errDamaged = errors.New("damaged record")
@@ -123,7 +141,7 @@ func decodeFile(file []byte) (events []event, err error) {
 		if values, err = e.decode(data, names, values); err != nil {
 			return events, fmt.Errorf("%w at byte %d: %w", errDamaged, at, err)
 		}
-		if e.values = values[first:len(values):len(values)]; e.start || len(e.values) > 0 || e.score != nil {
+		if e.values = values[first:len(values):len(values)]; e.start || len(e.values) > 0 || e.score != nil || e.run != 0 {
 			events = append(events, e)
 		}
 		at += 16 + int(size)
@@ -142,6 +160,8 @@ func (e *event) decode(data []byte, names map[string]string, values []Value) ([]
 			e.step = ringleader.Step(f.value)
 		case eventSession:
 			e.start = string(f.content) == string(sessionStart)
+		case eventRun:
+			e.run = int(f.value)
 		case eventScore:
 			if score := new(Score); json.Unmarshal(f.content, score) == nil {
 				e.score = score

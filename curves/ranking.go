@@ -48,9 +48,26 @@ type Ranking struct {
 func ReadRanking(
 	ctx context.Context, named job.Best, record checkpoints.Record, step ringleader.Step, stores ...checkpoints.Store,
 ) (r Ranking, damage error) {
-	var files [][]event
+	var runs []StoredRun
 	for _, store := range stores {
-		more, err := readFiles(ctx, store)
+		runs = append(runs, StoredRun{Store: store})
+	}
+	return ReadRunRanking(ctx, named, record, step, runs...)
+}
+
+// StoredRun names a run in a store. A run that is resumed into another store has a number in each.
+type StoredRun struct {
+	Store checkpoints.Store
+	Run   int // as for ReadRun
+}
+
+// ReadRunRanking is ReadRanking without the scores of the stores' other runs.
+func ReadRunRanking(
+	ctx context.Context, named job.Best, record checkpoints.Record, step ringleader.Step, runs ...StoredRun,
+) (r Ranking, damage error) {
+	var files [][]event
+	for _, stored := range runs {
+		more, err := readFiles(ctx, stored.Store, stored.Run)
 		if more == nil {
 			return r, err
 		} else if err != nil {

@@ -23,7 +23,13 @@ const maxFile = 1 << 30
 // also reads files of events that other programs have put there. After damage to a file, Read
 // returns what it could read, and an error that wraps checkpoints.ErrCorrupt.
 func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
-	files, err := readFiles(ctx, store)
+	return ReadRun(ctx, store, 0)
+}
+
+// ReadRun is Read for one of the runs in a store, by its number: see checkpoints.Origin. A file
+// that records no run counts for every run, and the run 0 stands for all files.
+func ReadRun(ctx context.Context, store checkpoints.Store, run int) ([]Series, error) {
+	files, err := readFiles(ctx, store, run)
 	if files == nil {
 		return nil, err
 	}
@@ -31,8 +37,8 @@ func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
 }
 
 // readFiles returns the events of each file, the oldest file first. After damage it returns them
-// with an error, and after other errors nil.
-func readFiles(ctx context.Context, store checkpoints.Store) ([][]event, error) {
+// with an error, and after other errors nil. The files of other runs have no events.
+func readFiles(ctx context.Context, store checkpoints.Store, run int) ([][]event, error) {
 	objects, err := store.List(ctx, Dir+"/")
 	if err != nil {
 		return nil, fmt.Errorf("list curves: %w", err)
@@ -49,7 +55,12 @@ func readFiles(ctx context.Context, store checkpoints.Store) ([][]event, error) 
 			if err != nil {
 				return err
 			}
-			if files[i], err = decodeFile(file); err != nil {
+			events, err := decodeFile(file)
+			if isOfOtherRun(events, run) {
+				return nil
+			}
+			files[i] = events
+			if err != nil {
 				damages[i] = fmt.Errorf("%s: %w: %w", o.Name, checkpoints.ErrCorrupt, err)
 			}
 			return nil

@@ -33,6 +33,7 @@ type Target struct {
 	Generation ringleader.Generation
 	Step       ringleader.Step // after which the generation begins
 	Log        *slog.Logger
+	Run        int // see checkpoints.Origin; 0: unknown
 }
 
 // Storing stores what a Recorder has recorded, in a goroutine of its own.
@@ -167,9 +168,16 @@ func (s *Storing) storeEntries() error {
 	if len(steps) > 0 {
 		first, last = steps[0].Step, steps[len(steps)-1].Step
 	}
-	file := encodeFile(max(first, s.kept+1), now, append(steps, evaluations...))
+	file := encodeFile(s.to.Run, max(first, s.kept+1), now, append(steps, evaluations...))
 	number := max(now.Unix(), s.newest+1)
-	if err := checkpoints.WriteObject(ctx, store, fileName(number, s.to.Generation, last), file, false); err != nil {
+	for {
+		err = checkpoints.WriteObject(ctx, store, fileName(number, s.to.Generation, last), file, true)
+		if !errors.Is(err, checkpoints.ErrExist) || ctx.Err() != nil {
+			break
+		}
+		number++ // another run has taken the name since the store was listed
+	}
+	if err != nil {
 		return err
 	}
 	s.newest, s.stored = number, last
@@ -195,12 +203,34 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 		}
 	}
 	s.found = true
+	var newest string
 	for _, f := range files {
 		if number, step, ok := parseName(f.Name); ok && number > s.newest {
 			s.newest, s.stored = number, min(step, s.to.Step)
+			newest = f.Name
+		}
+	}
+	if s.stored > 0 && newest != "" && !s.isOwnFile(ctx, store, newest) {
+		// The name says nothing about this run, so store every step that the worker remembers.
+		s.stored = s.to.Step
+		if steps, _ := s.recorder.entriesAfter(0); len(steps) > 0 {
+			s.stored = steps[0].Step - 1
 		}
 	}
 	return nil
+}
+
+// isOwnFile tells whether a stored file is known to count for the target's run.
+func (s *Storing) isOwnFile(ctx context.Context, store checkpoints.Store, name string) bool {
+	if s.to.Run == 0 {
+		return true
+	}
+	file, err := checkpoints.ReadObject(ctx, store, name, maxFile)
+	if err != nil {
+		return false
+	}
+	events, err := decodeFile(file)
+	return err == nil && !isOfOtherRun(events, s.to.Run)
 }
 
 // findNewestCheckpoint returns the step of the newest complete checkpoint, or 0.

@@ -30,6 +30,7 @@ func (g *generation) storeCurves(step ringleader.Step) (end func()) {
 		Limit:      time.Duration(how.Deadlines.Store),
 		Generation: ringleader.Generation(g.assign.Generation),
 		Step:       step,
+		Run:        g.runNumber(),
 		Log:        g.agent.cfg.Log.With("job", g.assign.JobId),
 	}).End
 }

@@ -104,6 +104,14 @@ func (g *generation) newSaver(ctx context.Context, gang saver.Gang) *saver.Saver
 
 func (g *generation) storeLimit() time.Duration { return time.Duration(g.spec.How.Deadlines.Store) }
 
+// runNumber returns the number of the job's run in its store, or 0 if the leader knows none.
+func (g *generation) runNumber() int {
+	if g.origins.origin == nil {
+		return 0
+	}
+	return g.origins.origin.Run
+}
+
 // Tell implements saver.Gang.
 func (g *generation) Tell(m *rpcpb.AttachRequest) { g.agent.sendToLeader(m) }
 
