@@ -84,7 +84,7 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	}
 	if p.Job.What.HasProgram() && ctx.Err() == nil {
 		// After an error the page has fewer curves.
-		r.report.curves, _ = runs.ReadCurves(ctx, p.Opener, p.Job.How.Store)
+		r.report.curves, _ = runs.ReadRunCurves(ctx, p.Opener, p.Job.How.Store, int(r.job.GetRun()))
 	}
 	for _, e := range []error{began, writeState(p.Dir, state), r.losses.Close(), r.report.writePageFile(p.Dir)} {
 		if e != nil {

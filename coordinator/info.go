@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -73,6 +74,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		Owner: j.Owner, Key: j.Key, Queue: j.Demand.Queue,
 		MaxWorkers: j.Demand.MaxWorkers, Unpinned: j.Demand.Unpinned,
 		Archived: state.IsArchived(j), Deleting: j.Deleting, Kept: j.Kept, ExpiresMs: l.findExpiry(j),
+		Run: int32(readRunNumber(j)),
 	}
 	if m := j.Metric; m != nil {
 		i.Metric = &rpcpb.Metric{Name: m.Name, Lowest: m.Lowest, Guessed: m.Guessed}
@@ -96,6 +98,15 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		i.Checkpoints = append(i.Checkpoints, describeCheckpoint(c))
 	}
 	return i
+}
+
+// readRunNumber returns the number of a job's run in its store, or 0 if the job records none.
+func readRunNumber(j *logpb.Job) int {
+	origin, err := checkpoints.DecodeOrigin(findOrigin(j))
+	if err != nil {
+		return 0
+	}
+	return origin.Run
 }
 
 // explainState says why a job is in its state, or what it waits for.

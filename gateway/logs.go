@@ -73,7 +73,7 @@ func (g *Gateway) openLogs(
 	if err != nil {
 		return nil, nil, err
 	}
-	reader := runlog.Reader{Only: ringleader.WorkerID(worker)}
+	reader := runlog.Reader{Only: ringleader.WorkerID(worker), Run: j.Run}
 	return func() ([]runlog.Line, error) { return reader.ReadNew(ctx, store) }, store.Close, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,6 +26,7 @@ type Line struct {
 	Worker  ringleader.WorkerID
 	Level   string // INFO, WARN, ERROR
 	Message string
+	Run     int // in the store; 0: unknown
 	// Fields has everything else: job, generation and step, and what belongs to the message.
 	Fields map[string]any
 }
@@ -38,6 +40,8 @@ func Read(ctx context.Context, store checkpoints.Store, only ringleader.WorkerID
 // for each worker how far it has read. The zero value reads the lines of all workers.
 type Reader struct {
 	Only ringleader.WorkerID // empty: all workers
+	// Run leaves out the lines that are known to be of another run. 0: all runs.
+	Run int
 
 	after time.Time
 	read  map[ringleader.WorkerID]position
@@ -78,8 +82,8 @@ func (r *Reader) ReadNew(ctx context.Context, store checkpoints.Store) ([]Line, 
 			return nil, fmt.Errorf("read log: %w", err)
 		}
 		now := position{o, before.last}
-		for line := range bytes.Lines(text) {
-			if l, ok := parseLine(line); ok && l.Time.After(before.last) {
+		for _, l := range parseLog(text) {
+			if l.isOfRun(r.Run) && l.Time.After(before.last) {
 				l.Worker = id
 				if all = append(all, l); l.Time.After(now.last) {
 					now.last = l.Time
@@ -91,6 +95,26 @@ func (r *Reader) ReadNew(ctx context.Context, store checkpoints.Store) ([]Line, 
 	r.read = read
 	slices.SortStableFunc(all, func(a, b Line) int { return a.Time.Compare(b.Time) })
 	return all, nil
+}
+
+func (l Line) isOfRun(run int) bool { return run == 0 || l.Run == 0 || l.Run == run }
+
+// parseLog returns the readable lines of one worker. A worker opens a job before it learns the
+// job's run, so a line without a run takes the run of the job's next line.
+func parseLog(text []byte) (lines []Line) {
+	for line := range bytes.Lines(text) {
+		if l, ok := parseLine(line); ok {
+			lines = append(lines, l)
+		}
+	}
+	runs := map[string]int{} // by job
+	for i, l := range slices.Backward(lines) {
+		if job, ok := l.Fields["job"].(string); ok {
+			runs[job] = cmp.Or(l.Run, runs[job])
+			lines[i].Run = runs[job]
+		}
+	}
+	return lines
 }
 
 // parseLine reads a line as slog.JSONHandler writes it.
@@ -105,6 +129,10 @@ func parseLine(text []byte) (l Line, ok bool) {
 	l.Time, err = time.Parse(time.RFC3339Nano, at)
 	l.Level, _ = l.Fields["level"].(string)
 	l.Message, _ = l.Fields["msg"].(string)
+	if number, ok := l.Fields[RunField].(json.Number); ok {
+		l.Run, _ = strconv.Atoi(number.String()) // a fraction is no run
+		delete(l.Fields, RunField)
+	}
 	for _, known := range []string{"time", "level", "msg"} {
 		delete(l.Fields, known)
 	}

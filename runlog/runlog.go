@@ -20,6 +20,9 @@ import (
 // Dir is the directory of the logs in a run's store.
 const Dir = "logs"
 
+// RunField is the field of a line that has the number of its run: see checkpoints.Origin.
+const RunField = "run"
+
 const (
 	maxBytes = 1 << 20 // of one worker's log
 	// The time between two writes of a log that grows. Each write sends the whole log, so the time

@@ -16,12 +16,17 @@ import (
 // curves have only the loss, and only in the directory of a local run. If an error wraps
 // checkpoints.ErrCorrupt, the curves are there without their damaged parts.
 func ReadCurves(ctx context.Context, opener backends.Opener, runURL string) ([]curves.Series, error) {
+	return ReadRunCurves(ctx, opener, runURL, 0)
+}
+
+// ReadRunCurves is ReadCurves for a caller that knows the run's number in its store. 0: unknown.
+func ReadRunCurves(ctx context.Context, opener backends.Opener, runURL string, run int) ([]curves.Series, error) {
 	store, _, err := opener.OpenRun(ctx, runURL)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	list, err := curves.Read(ctx, store)
+	list, err := curves.ReadRun(ctx, store, run)
 	if err != nil && !errors.Is(err, checkpoints.ErrCorrupt) || len(list) > 0 {
 		return list, backends.WithStoreCode(err)
 	}

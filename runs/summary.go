@@ -52,6 +52,11 @@ type Estimate struct {
 // Summarize reads the curves, the job and the newest checkpoint of a run. An error that wraps
 // checkpoints.ErrCorrupt comes with a summary without the damaged parts.
 func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Summary, error) {
+	return SummarizeRun(ctx, opener, runURL, 0)
+}
+
+// SummarizeRun is Summarize with the curves of the run that has a number in its store. 0: unknown.
+func SummarizeRun(ctx context.Context, opener backends.Opener, runURL string, run int) (*Summary, error) {
 	store, dir, err := opener.OpenRun(ctx, runURL)
 	if err != nil {
 		return nil, err
@@ -59,7 +64,7 @@ func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Sum
 	defer store.Close()
 	s := &Summary{Run: runURL, Store: store.URL(), What: map[string]any{}, Scores: map[string]Estimate{}}
 	var damage error
-	if s.Curves, err = ReadCurves(ctx, opener, runURL); errors.Is(err, checkpoints.ErrCorrupt) {
+	if s.Curves, err = ReadRunCurves(ctx, opener, runURL, run); errors.Is(err, checkpoints.ErrCorrupt) {
 		damage = err
 	} else if err != nil {
 		return nil, err
@@ -85,7 +90,7 @@ func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Sum
 func SummarizeCurves(ctx context.Context, store checkpoints.Store, j api.Job) (*Summary, error) {
 	s := &Summary{Run: j.ID, Name: j.Name, Store: store.URL(), What: map[string]any{}, Scores: map[string]Estimate{}}
 	var err error
-	if s.Curves, err = curves.Read(ctx, store); err != nil && !errors.Is(err, checkpoints.ErrCorrupt) {
+	if s.Curves, err = curves.ReadRun(ctx, store, j.Run); err != nil && !errors.Is(err, checkpoints.ErrCorrupt) {
 		return nil, backends.WithStoreCode(err)
 	}
 	if n := len(j.Checkpoints); n > 0 {

@@ -274,7 +274,7 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 	a.setHolding(&rpcpb.Holding{JobId: as.JobId, Generation: as.Generation, Step: int64(a.stateStep(as.JobId))})
 	a.lines.step.Store(as.ResumeStep)
 	g := newGeneration(ctx, a, as, ringleader.Rank(rank))
-	a.lines.begin(as.JobId, as.Generation, g.spec.How, as.Clearance.GetLimited())
+	a.lines.begin(as.JobId, as.Generation, g.runNumber(), g.spec.How, as.Clearance.GetLimited())
 	a.running, a.recent, a.ended = g, g, make(chan outcome, 1)
 	a.cfg.Log.Info("generation", "job", as.JobId, "generation", as.Generation,
 		"rank", rank, "size", g.size, "step", as.ResumeStep)

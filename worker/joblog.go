@@ -41,6 +41,7 @@ type closing struct {
 type logPlace struct {
 	job        string
 	generation uint64
+	run        int // in the job's store; 0: unknown
 	lines      *runlog.Log
 	preparing  bool
 	barred     *atomic.Bool // the store may be another person's, and gets no lines yet
@@ -55,10 +56,10 @@ func openJobLog(cfg *Config, stores *jobStores) *jobLog {
 }
 
 // begin says that the worker has a new generation.
-func (l *jobLog) begin(id string, generation uint64, how job.How, barred bool) {
+func (l *jobLog) begin(id string, generation uint64, run int, how job.How, barred bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.enterLocked(&logPlace{job: id, generation: generation}, how, barred)
+	l.enterLocked(&logPlace{job: id, generation: generation, run: run}, how, barred)
 }
 
 // prepare says that the worker opens a job outside of a generation. The caller calls done when the
@@ -163,7 +164,8 @@ func (l *jobLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// placeHandler adds the attributes job, generation and step, unless a record has them.
+// placeHandler adds the attributes job, generation and step, unless a record has them. It adds
+// the run too, once that is known.
 type placeHandler struct {
 	slog.Handler
 	own slog.Handler // without the job's log
@@ -193,6 +195,9 @@ func (h *placeHandler) Handle(ctx context.Context, r slog.Record) error {
 		if !slices.Contains(has, a.Key) {
 			r.AddAttrs(a)
 		}
+	}
+	if p.run != 0 {
+		r.AddAttrs(slog.Int(runlog.RunField, p.run))
 	}
 	return h.Handler.Handle(ctx, r)
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/ringleader-dev/ringleader/runs"
 )
 
-// readStoredCurves returns the curves in the store of a job.
-func readStoredCurves(ctx context.Context, opener backends.Opener, storeURL string) ([]api.Curve, error) {
-	stored, err := runs.ReadCurves(ctx, opener, storeURL)
+// readStoredCurves returns the curves of a job's run in its store.
+func readStoredCurves(ctx context.Context, opener backends.Opener, storeURL string, run int) ([]api.Curve, error) {
+	stored, err := runs.ReadRunCurves(ctx, opener, storeURL, run)
 	var list []api.Curve
 	for _, s := range stored {
 		c := api.Curve{Name: s.Name, Values: s.Values}
@@ -31,7 +31,7 @@ func (c *connection) readCurves(ctx context.Context, j api.Job) ([]api.Curve, er
 	if err != nil {
 		return nil, err
 	}
-	return readStoredCurves(ctx, run.opener, run.url)
+	return readStoredCurves(ctx, run.opener, run.url, j.Run)
 }
 
 // openStore opens the store of a job for the person of a dashboard.
@@ -57,6 +57,6 @@ func readCurvesBelow(place string) func(context.Context, api.Job) ([]api.Curve, 
 		if !isBelow(place, j.Store()) {
 			return nil, nil
 		}
-		return readStoredCurves(ctx, opener, j.Store())
+		return readStoredCurves(ctx, opener, j.Store(), j.Run)
 	}
 }

@@ -46,7 +46,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 				hasEnded = coordinators.followJob(cmd.Context(), run.job, cmd.ErrOrStderr())
 			}
 			printLine := chooseLineFormat(cmd.OutOrStdout(), asJSON)
-			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
+			reader := runlog.Reader{Only: ringleader.WorkerID(only), Run: int(run.job.GetRun())}
 			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }
 			err = runlog.Follow(cmd.Context(), readNew, hasEnded, func(lines []runlog.Line) error {
 				for _, l := range lines {
@@ -81,7 +81,7 @@ func chooseLineFormat(w io.Writer, asJSON bool) func(runlog.Line) error {
 	}
 	return func(l runlog.Line) error {
 		if asJSON {
-			return json.NewEncoder(w).Encode(map[string]any{"time": l.Time.UTC(), "worker": l.Worker, "level": l.Level, "message": l.Message, "fields": l.Fields})
+			return json.NewEncoder(w).Encode(map[string]any{"time": l.Time.UTC(), "worker": l.Worker, "level": l.Level, "message": l.Message, "run": l.Run, "fields": l.Fields})
 		}
 		_, err := fmt.Fprintln(w, format(l))
 		return err

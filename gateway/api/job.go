@@ -24,6 +24,8 @@ type Job struct {
 	Queue string `json:"queue,omitempty"`
 	// Sweep is the key of the sweep that the job's key belongs to.
 	Sweep string `json:"sweep,omitempty"`
+	// Run is the number of the job's run in its store. It is missing if it is not known.
+	Run int `json:"run,omitempty"`
 	// queued, running, paused, finishing, succeeded, failed, cancelled
 	State  string `json:"state"`
 	Reason string `json:"reason"`
@@ -151,6 +153,7 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 		JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps,
 		Submitted: timeOfMillis(j.SubmittedMs), Generations: []Generation{}, Checkpoints: []Checkpoint{}, Spec: j.Spec,
 	}
+	o.Run = int(j.Run)
 	o.Queue, o.Sweep = j.Queue, sweep.Of(j.Key)
 	o.ReasonDetail = describeDetail(history.Read(j.ReasonDetail))
 	if j.EndedMs != 0 {

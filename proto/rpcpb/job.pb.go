@@ -177,6 +177,7 @@ type JobInfo struct {
 	ExpiresMs      int64       `protobuf:"varint,44,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`               // when the leader will delete the job; 0: it has not ended, or never
 	Kept           bool        `protobuf:"varint,45,opt,name=kept,proto3" json:"kept,omitempty"`                                          // a person has exempted the job from expiry
 	BestEvaluation *Evaluation `protobuf:"bytes,50,opt,name=best_evaluation,json=bestEvaluation,proto3" json:"best_evaluation,omitempty"` // of all, also if its checkpoint is gone; earlier versions send none
+	Run            int32       `protobuf:"varint,100,opt,name=run,proto3" json:"run,omitempty"`                                           // the number of the job's run in its store; 0: unknown, or not chosen yet
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -398,6 +399,13 @@ func (x *JobInfo) GetBestEvaluation() *Evaluation {
 		return x.BestEvaluation
 	}
 	return nil
+}
+
+func (x *JobInfo) GetRun() int32 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
 }
 
 // Evaluation is the score of a step.
@@ -2548,7 +2556,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xe4\a\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xf6\a\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2580,7 +2588,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18, \x01(\x03R\texpiresMs\x12\x12\n" +
 	"\x04kept\x18- \x01(\bR\x04kept\x12F\n" +
-	"\x0fbest_evaluation\x182 \x01(\v2\x1d.ringleader.rpc.v1.EvaluationR\x0ebestEvaluation\"6\n" +
+	"\x0fbest_evaluation\x182 \x01(\v2\x1d.ringleader.rpc.v1.EvaluationR\x0ebestEvaluation\x12\x10\n" +
+	"\x03run\x18d \x01(\x05R\x03run\"6\n" +
 	"\n" +
 	"Evaluation\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x14\n" +
