@@ -47,6 +47,8 @@ type Submitter struct {
 
 	sources  map[place.Place]*source
 	projects map[job.Program]uploadedProject // by the fields that select the files
+
+	hasSlowStore bool // a store has exceeded dataFilesLimit, and the other jobs do not wait for theirs
 }
 
 // Submitted is a job that the coordinators have.
@@ -149,6 +151,7 @@ func (s *Submitter) sendJob(ctx context.Context, request *preparedJob) (*Submitt
 	if err != nil {
 		return nil, exitcode.WithStatus(err)
 	}
+	s.warnOfDataFiles(ctx, cl, j)
 	if request.namesStore && j.Progress == nil && len(j.Checkpoints) == 0 {
 		if info, err := cl.Cluster(ctx); err == nil && info.LogVersion < state.StartsVersion && !request.Start.Continues {
 			fmt.Fprintln(s.Warn, history.StartsBlindly("the leader").Text)

@@ -81,6 +81,8 @@ type Description struct {
 	Files      []string `json:"files"`  // that the program has read while it was opened
 	Notes      []string `json:"notes"`  // what the user should know
 	DataSample string   `json:"sample"` // see job.Program
+	// DataFiles has the size and time of those Files that may hold data.
+	DataFiles []checkpoints.DataFile `json:"data_files"`
 	// With Advise and without a project: the SHA-256 of the modules that it imports, by name.
 	Modules map[string]string `json:"modules"`
 	// With Advise: all packages that it imports from elsewhere. For a worker: those of the job.

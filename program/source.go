@@ -85,6 +85,7 @@ func newSource(p *Program) (_ *Source, err error) {
 	spans, _ := cutSpans(tensors)
 	s.model = training.Model{
 		Tensors: tensors, Spans: spans, Steps: p.steps,
+		DataFiles:     p.listDataFiles(),
 		Growing:       p.Embeddings,
 		SharedMemory:  true,
 		Outliers:      true,

@@ -23,6 +23,8 @@ type Model struct {
 	Notes []string        // what the user should know about the model
 	// Inputs says what the model reads, for checkpoints.Manifest. It may be empty.
 	Inputs json.RawMessage
+	// DataFiles are the files that a program has read, and that no digest covers.
+	DataFiles []checkpoints.DataFile
 
 	// SharedMemory says that other processes compute the gradients: parameters and gradients must
 	// lie in memory which they can map. See device.Sharer.

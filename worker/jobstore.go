@@ -96,6 +96,9 @@ func (s listingStore) Sweep(ctx context.Context, prefix string, before time.Time
 
 // completeStore implements saver.Config.Complete.
 func (g *generation) completeStore(ctx context.Context, store checkpoints.Store) error {
+	if err := g.replica.dataFiles.recordOnce(ctx, store, max(g.runNumber(), checkpoints.FirstRun)); err != nil {
+		g.agent.cfg.Log.Warn("record the program's data files", "job", g.assign.JobId, "error", err)
+	}
 	if err := g.copyProject(ctx, store); err != nil {
 		return err
 	}

@@ -38,6 +38,7 @@ type replica struct {
 	lastCheckpoint time.Time
 	backlog        saver.Backlog // between generations
 	scored         sync.Map      // the steps whose scores this worker has given to the curves
+	dataFiles      dataFiles
 }
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,
@@ -64,7 +65,10 @@ func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.S
 		source.Close()
 		return nil, err
 	}
-	return &replica{id: id, what: spec.What, source: source, Engine: e, note: note}, nil
+	return &replica{
+		id: id, what: spec.What, source: source, Engine: e, note: note,
+		dataFiles: dataFiles{present: source.Model().DataFiles, store: spec.How.Store},
+	}, nil
 }
 
 // reserveLanes reserves lanes for some shards. Without memory for them, the lanes that the replica

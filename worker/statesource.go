@@ -82,6 +82,10 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 		g.noteOtherClass(manifest)
 	}
 	if err == nil && !g.isFork(st) {
+		warning := g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber())
+		if warning != "" && g.rank == 0 {
+			g.replica.note(warning)
+		}
 		return g.replica.LoadState(st)
 	}
 	if err == nil {

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
@@ -49,4 +51,22 @@ func checkInputs(dir string, files []string, resumes bool) (notes []string, _ er
 		}
 	}
 	return notes, nil
+}
+
+// compareDataFiles returns a note if data files have changed since the run of a checkpoint began.
+// Workers do that for a job, but a script whose training is complete has none.
+func compareDataFiles(ctx context.Context, checkpointURL string) (notes []string) {
+	var recorded []checkpoints.DataFile
+	store, dir, err := opener.OpenRun(ctx, checkpointURL)
+	if err == nil {
+		defer store.Close()
+		recorded, err = checkpoints.ReadDataFilesAt(ctx, store, dir)
+	}
+	if err != nil {
+		return []string{fmt.Sprintf("a change of the program's data files would go unnoticed: %v", err)}
+	}
+	if warning := checkpoints.WarnOfDataFiles(recorded, checkpoints.StatDataFiles(recorded)); warning != "" {
+		notes = append(notes, warning)
+	}
+	return notes
 }

@@ -24,7 +24,7 @@ from ..runtime.program import Program
 from ..state.keeper import read_state
 from ..usercode.imports import hash_package
 from ..usercode.ownership import Ownership
-from ..usercode.paths import list_read
+from ..usercode.paths import describe_data_files, list_read
 from .gradients import Checked, check_encoder, check_gradients
 from .notes import list_notes
 from .sample import sample_data
@@ -76,6 +76,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "exports": program.functions.has("export"),
         "embeds": program.functions.has("users") and program.functions.has("items"),
         "files": list_read(),
+        "data_files": describe_data_files(),
     }
     if request["advise"]:
         answer["imports"] = program.modules.list_imports(program.source)

@@ -305,6 +305,12 @@ class Import(TypedDict):
     direct: bool  # the program imports it, and not only an installed package
 
 
+class DataFile(TypedDict):
+    path: str
+    size: int
+    modified_ns: int
+
+
 class Description(TypedDict, total=False):
     """See Description in program.go."""
 
@@ -342,6 +348,7 @@ class Description(TypedDict, total=False):
     notes: list[str]
     sample: str
     files: list[str]
+    data_files: list[DataFile]
     modules: dict[str, str]
 
 

@@ -42,7 +42,7 @@ from ..data.streams import NoExamples, Stream, bind_read
 from ..scripts.opening import open_trainer
 from ..step.variables import GlobalNumbers
 from ..usercode.modules import Modules, add_to_path
-from ..usercode.paths import seen_paths, watch_paths
+from ..usercode.paths import seen_paths, watch_paths, written_paths
 from ..usercode.withheld import watch_environment
 
 if TYPE_CHECKING:
@@ -81,6 +81,7 @@ class Program:
         if self.sequences:
             self.config = {"items": request["items"], **self.config}
         seen_paths.clear()
+        written_paths.clear()
         self.withheld = watch_environment(request["withheld"], self.file, self.device == "cuda")
         offer_to_children(self.file, request["source"])
         self.source: str = request["source"]

@@ -10,13 +10,16 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+from ..core.messages import DataFile
 from .ownership import is_installed
 
 MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
 CODE = (".py", ".pyc", ".so")
+SYSTEM_FOLDERS = ("/etc/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
 
 seen_paths: dict[str, bool] = {}  # in order, as the program has spelled them; True: it was read
+written_paths: set[str] = set()  # those of seen_paths that the program creates or replaces
 
 
 @contextlib.contextmanager
@@ -31,6 +34,8 @@ def watch_paths() -> Iterator[None]:
             if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
                 only_writes = event == "open" and arguments[2] & os.O_WRONLY
                 seen_paths[path] = seen_paths.get(path, False) or not only_writes
+                if event == "open" and arguments[2] & (os.O_CREAT | os.O_TRUNC):
+                    written_paths.add(path)
 
     hook: Any = functools.partial(record)
     sys.addaudithook(hook)
@@ -57,3 +62,21 @@ def list_read() -> list[str]:
     """Returns the files that the program has opened for reading."""
     read = (path for path, was_read in seen_paths.items() if was_read)
     return [os.path.abspath(path) for path in read if os.path.isfile(path)]
+
+
+def describe_data_files() -> list[DataFile]:
+    """Returns the size and time of the files that the program has read.
+
+    Files that it writes itself, such as locks, are left out: they change whenever it is opened.
+    """
+    written = {os.path.abspath(path) for path in written_paths}
+    files: list[DataFile] = []
+    for path in dict.fromkeys(list_read()):
+        if path in written or path.startswith(SYSTEM_FOLDERS):
+            continue
+        with contextlib.suppress(OSError):  # it has just been removed
+            status = os.stat(path)
+            if abs(status.st_mtime_ns) < 2**63:  # the worker has 64 bits for a time
+                file = DataFile(path=path, size=status.st_size, modified_ns=status.st_mtime_ns)
+                files.append(file)
+    return files

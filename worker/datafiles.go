@@ -1,0 +1,64 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/place"
+)
+
+// dataFiles compares the files that a replica's program has read with the files that its run began
+// with. It only warns, so none of its failures costs a step or a checkpoint.
+type dataFiles struct {
+	present []checkpoints.DataFile // as this worker has found them
+	store   string                 // of the job
+
+	mu         sync.Mutex
+	resumed    []checkpoints.DataFile // of the run whose checkpoint the replica has loaded
+	isRecorded bool
+}
+
+// readResumed reads the files of the run that continues from the checkpoint in dir, and returns a
+// warning or "". run is the job's number in its own store, or 0.
+func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir string, run int) (warning string) {
+	if len(d.present) == 0 {
+		return ""
+	}
+	var recorded []checkpoints.DataFile
+	var err error
+	if run != 0 && place.Of(from.URL()) == place.Of(d.store) {
+		recorded, err = checkpoints.ReadDataFiles(ctx, from, run) // other runs may share the checkpoint
+	} else {
+		recorded, err = checkpoints.ReadDataFilesAt(ctx, from, dir)
+	}
+	// Without the permission to list objects, S3 answers "access denied" for a missing one.
+	if err != nil && ctx.Err() == nil && !errors.Is(err, checkpoints.ErrDenied) {
+		return fmt.Sprintf("a change of the program's data files would go unnoticed: %v", err)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.resumed = recorded
+	return checkpoints.WarnOfDataFiles(recorded, d.present)
+}
+
+// recordOnce gives the job's store the files that the run began with, unless this worker has.
+func (d *dataFiles) recordOnce(ctx context.Context, store checkpoints.Store, run int) error {
+	d.mu.Lock()
+	files := d.resumed
+	isRecorded := d.isRecorded
+	d.mu.Unlock()
+	if len(files) == 0 {
+		files = d.present
+	}
+	if isRecorded || len(files) == 0 {
+		return nil
+	}
+	err := checkpoints.RecordDataFiles(ctx, store, run, files)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.isRecorded = err == nil
+	return err
+}
