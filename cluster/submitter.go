@@ -48,7 +48,7 @@ type Submitter struct {
 	sources  map[place.Place]*source
 	projects map[job.Program]uploadedProject // by the fields that select the files
 
-	hasSlowStore bool // a store has exceeded dataFilesLimit, and the other jobs do not wait for theirs
+	hasSlowStore bool // a store has exceeded dataFilesLimit, so later jobs skip the check
 }
 
 // Submitted is a job that the coordinators have.

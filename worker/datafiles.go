@@ -30,7 +30,7 @@ func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir
 	var recorded []checkpoints.DataFile
 	var err error
 	if run != 0 && place.Of(from.URL()) == place.Of(d.store) {
-		recorded, err = checkpoints.ReadDataFiles(ctx, from, run) // other runs may share the checkpoint
+		recorded, err = checkpoints.ReadDataFiles(ctx, from, run) // runs may share a checkpoint
 	} else {
 		recorded, err = checkpoints.ReadDataFilesAt(ctx, from, dir)
 	}
