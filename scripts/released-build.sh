@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-393ee1927a255e01955be5b58d2962dd24e694b0}
+commit=${1:-43b9f943222c346f66cbb2e2bf5a69941656ca95}
 name=${commit:0:8}
 binary=$(realpath -m .cache)/ringleader-$name
 

@@ -82,7 +82,11 @@ func TestReleasedBits(t *testing.T) {
 				return // a gang would wait in vain for two workers that agree
 			}
 			if c.job == wideShopJob {
-				compareOnMachines(old, today, want)
+				compareExact24(old, today)
+				old = newSite(t, buildRelease(t, version08), t.TempDir(), c.python(t))
+				old.writeFile("job.yaml", c.job)
+				old.importFirstDay()
+				compareOnMachines(old, newSite(t, today.binary, old.dir, c.python(t)), want)
 				return
 			}
 			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)

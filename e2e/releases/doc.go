@@ -8,6 +8,8 @@
 // and a kept job. Since cabb23f5, it also has scripts whose hooks keep state, and a data set with
 // item vectors and its embeddings. Since 393ee192, it also has a script with an installed callback,
 // a short trend, one of two parts of embeddings, and checkpoints that wait for their evaluation.
+// Since 43b9f943, it also has stores with origins, exact24, an unfinished fork, embeddings with the
+// learned score, and a paused job that continues the run of another job.
 // A second archive of cabb23f5 has a cluster with an emulated GPU.
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.

@@ -15,7 +15,15 @@ const withExact24 = " --set what.reduction=exact24"
 // wideShopJob has a gradient of several MiB.
 var wideShopJob = strings.Replace(shopJob, "width: 16, dim: 16, item_hidden: 16", "width: 64, dim: 64, item_hidden: 8192", 1)
 
-// compareOnMachines trains job.yaml on two machines, each with a worker of the release and one of
+// compareExact24 trains job.yaml with exact24 in the last release, and in a gang of both versions.
+func compareExact24(old, today *site) {
+	today.Helper()
+	const job = "job.yaml" + fiveShards + withExact24
+	old.runCommand("local --lanes 1 --dir narrow " + job)
+	today.checkDigest(trainTogether(old, today, job), old.runCommand("checkpoint digest narrow"))
+}
+
+// compareOnMachines trains job.yaml on two machines, each with a worker of version 0.8 and one of
 // today's. Its gradient is long enough for the two versions to prefer different frames. With
 // exact24, which 0.8 lacks, only today's workers may train it.
 func compareOnMachines(old, today *site, want string) {

@@ -18,7 +18,7 @@ func TestUpgradeToAPool(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	old, today := shareFolder(t)
-	old.binary = buildRelease(t, "393ee192")
+	old.binary = buildRelease(t, version08)
 	old.writeFile("noise.py", noise)
 	old.writeFile("job.yaml", noiseJob)
 	old.writeFile("token", old.runCommand("token new"))

@@ -34,6 +34,10 @@ type record struct {
 
 	// Since cabb23f5:
 	Printed map[string]string // by script: see runScript
+
+	// Since 43b9f943:
+	Recommended []string // see recommendItems
+	BestDigest  string   // of the job with the key "stopped"
 }
 
 // halfway is a step in the middle of an epoch.
@@ -75,6 +79,8 @@ func TestRecord(t *testing.T) {
 	s.recordItemVectors(&r)
 	s.recordNews(&r)
 	s.recordPendingEvaluations(&r)
+	s.recordOrigins(&r)
+	s.recordLearnedScore(&r)
 	s.recordCluster(&r)
 	r.TorchClass = s.describeTorchClass(pythontest.Torch(t))
 	if !t.Run("PyTorch", func(t *testing.T) { recordTorchJobs(t, dir, &r) }) {
@@ -160,6 +166,7 @@ func (s *site) recordCluster(r *record) {
 	s.runCommand("job submit adamw.yaml --key deleted --wait")
 	s.runCommand("job delete deleted")
 	s.runCommand(submitSweep)
+	s.recordContinuedJob(r)
 	s.runCommand("job submit adamw.yaml --key failed --set how.where.mode=failing")
 	stopWorker()
 	defer s.startWorker("--label mode=failing", fmt.Sprint("FAIL_AT=", halfway))()

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
@@ -74,6 +75,10 @@ func TestRecordedVersions(t *testing.T) {
 			if r.Digests["news"] != "" {
 				s.useNews(r, sameClass)
 			}
+			if r.Digests["narrow"] != "" {
+				s.continueOrigins(r, sameClass)
+				s.useLearnedScore(r)
+			}
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
 			s.runCommand("coordinator restore backup --data-dir restored")
@@ -95,12 +100,18 @@ func (s *site) checkResumed(r *record, name string, sameClass bool) {
 // checkEnd compares the run in the folder rest with the release's run of the same job.
 func (s *site) checkEnd(r *record, name, rest string, sameClass bool) {
 	s.Helper()
+	s.checkEndFrom(r, name, name+"-half", rest, sameClass)
+}
+
+// checkEndFrom is checkEnd for a run that was resumed from the checkpoint half.
+func (s *site) checkEndFrom(r *record, name, half, rest string, sameClass bool) {
+	s.Helper()
 	if sameClass {
 		s.checkDigest(rest, r.Digests[name])
 	}
 	// Rounding explains only a small part of the way that the weights went after the resumption.
 	want := s.exportWeights(name)
-	miss, way := measureDistance(s.T, s.exportWeights(rest), want), measureDistance(s.T, s.exportWeights(name+"-half"), want)
+	miss, way := measureDistance(s.T, s.exportWeights(rest), want), measureDistance(s.T, s.exportWeights(half), want)
 	if !(miss < way/100) {
 		s.Errorf("%s ends at a distance of %g from the release's weights, and was resumed at one of %g", name, miss, way)
 	}
@@ -123,8 +134,9 @@ func (s *site) checkValidated(r *record) {
 // exportWeights returns the float32 tensors of a run, one after the other.
 func (s *site) exportWeights(run string) (weights []float32) {
 	s.Helper()
-	s.runCommand("checkpoint export", run, "--out", run+".safetensors")
-	file := strings.NewReader(s.readFile(run + ".safetensors"))
+	out := filepath.Base(run) + ".safetensors"
+	s.runCommand("checkpoint export", run, "--out", out)
+	file := strings.NewReader(s.readFile(out))
 	tensors, err := safetensors.NewReader(file, file.Size())
 	noError(s.T, err)
 	for _, entry := range tensors.Entries() {
@@ -161,13 +173,19 @@ func (s *site) checkDigest(run, want string) {
 // resumeRun trains a job from a store that is halfway, and returns the folder of the new run.
 func (s *site) resumeRun(name, from string) (dir string) {
 	s.Helper()
+	return s.continueRun(name, "--resume "+from)
+}
+
+// continueRun is resumeRun for any flags that lead to a checkpoint which is halfway.
+func (s *site) continueRun(name, flags string) (dir string) {
+	s.Helper()
 	dir = name + "-rest"
 	var report struct {
 		Generations []struct {
 			FirstStep int64 `json:"first_step"`
 		}
 	}
-	out := s.runCommand("local --lanes 1 --json - --job", name+".yaml", "--dir", dir, "--resume", from)
+	out := s.runCommand("local --lanes 1 --json - "+flags, "--job", name+".yaml", "--dir", dir)
 	noError(s.T, json.Unmarshal([]byte(out), &report))
 	if len(report.Generations) == 0 || report.Generations[0].FirstStep != halfway {
 		s.Errorf("%s: generations %+v, want the first at step %d", name, report.Generations, halfway)
@@ -212,6 +230,9 @@ func (s *site) finishJobs(r *record, sameClass bool) {
 	}
 	if r.Answers["job show project --json"] != nil {
 		s.finishProject(r, sameClass)
+	}
+	if r.BestDigest != "" {
+		s.finishContinuedJob(r, sameClass)
 	}
 }
 

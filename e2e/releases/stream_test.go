@@ -120,6 +120,7 @@ func shareFolder(t *testing.T) (old, today *site) {
 const (
 	version06 = "ba8c9354c7bde7ae2a21d695b5038c7134f7364c"
 	version07 = "cabb23f58aa9162e9313e7245b83dea7841251a9"
+	version08 = "393ee1927a255e01955be5b58d2962dd24e694b0"
 )
 
 // buildRelease returns a build of an older release, for tests of what only that version does.
