@@ -51,7 +51,9 @@ func (d programDevice) Name() string { return d.name }
 // Class implements device.Device. It names the compiler and the kernels of the CPU, which updates
 // the state. Workers with unlike GPUs find out when they open a program: its job has the hash of
 // the first gradient.
-func (d programDevice) Class() string { return numerics.OnlyPrograms + path.Base(d.Device.Class()) }
+func (d programDevice) Class() string {
+	return numerics.OnHost(numerics.OnlyPrograms+path.Base(d.Device.Class()), runtime.GOARCH)
+}
 
 // Unwrap implements device.Wrapper.
 func (d programDevice) Unwrap() device.Device { return d.Device }

@@ -25,10 +25,11 @@ func readLimits(r *rpcpb.Register) schedule.Limits {
 
 // allowsMove reports whether a resume lets a job move to another numerics class. It does if the job
 // waits without a worker of its class. The end of a pause changes no bits, unless the job is from
-// before version 0.8, whose kernels an upgrade has replaced.
+// before version 0.8, whose GPU kernels an upgrade has replaced.
 func (l *leadership) allowsMove(ctx context.Context, j *logpb.Job) bool {
 	endsPause := j.State == logpb.JobState_JOB_STATE_PAUSED || j.Wish == logpb.JobAction_JOB_ACTION_PAUSE
-	if isEarlier := j.Demand.GetPrecision() == ""; !state.IsMovable(j) || endsPause && !isEarlier {
+	hasLostKernels := j.Demand.GetPrecision() == "" && !numerics.IsCPU(j.NumericsClass)
+	if !l.c.fsm.View().IsMovable(j) || endsPause && !hasLostKernels {
 		return false
 	}
 	lacks := make(chan bool, 1)

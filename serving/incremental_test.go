@@ -186,6 +186,37 @@ func TestOtherModel(t *testing.T) {
 	}
 }
 
+// upgraded is the same CPU with another build.
+type upgraded struct{ device.Device }
+
+func (d upgraded) Class() string { return d.Device.Class() + "-upgraded" }
+
+// After an upgrade, one run computes all vectors, and the earlier generations keep their places.
+func TestOtherCPUClass(t *testing.T) {
+	out := mem.New()
+	o := newUntrainedOptions(t, newSmallDataset(t), out)
+	old := mustRun(t, o)
+	var notes string
+	o.Note = func(text string) { notes += text }
+	o.Device = upgraded{o.Device}
+	o.AsOfMS += day
+	if r := mustRun(t, o); r.Made != r.Users || !r.Current || !strings.Contains(notes, o.Device.Class()) {
+		t.Errorf("%d made of %d, current %t, notes %q", r.Made, r.Users, r.Current, notes)
+	}
+	o.AsOfMS += day
+	if r := mustRun(t, o); r.Kept == 0 {
+		t.Error("the second run after the upgrade has copied no vector")
+	}
+	if m, err := AsOf(t.Context(), out, old.AsOfMS); err != nil || m.Generation != old.Generation {
+		t.Errorf("the generation before the upgrade is %v: %v", m, err)
+	}
+	o.Device = upgraded{o.Device}
+	o.AsOfMS -= day
+	if r := mustRun(t, o); r.Current {
+		t.Error("a run for an earlier time has replaced the current generation")
+	}
+}
+
 type renamed struct{ device.Device }
 
 func (renamed) Class() string { return "another" }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/numerics"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
@@ -189,7 +190,7 @@ func (m *Manifest) checkSameModel(id *Identity) error {
 		return fmt.Errorf("%w: state %s of job %s, this is state %s of job %s", ErrOther, m.State, m.Job, id.State, id.Job)
 	case m.Dim != id.Dim:
 		return fmt.Errorf("%w: dimension %d, this is %d", ErrOther, m.Dim, id.Dim)
-	case m.Numerics != id.Numerics:
+	case !numerics.DifferOnlyOnCPU(m.Numerics, id.Numerics):
 		return fmt.Errorf("%w: numerics class %s, this is %s", ErrOther, m.Numerics, id.Numerics)
 	case !agree(m.Actions, id.Actions):
 		return fmt.Errorf("%w: action types %q, this data set has %q", ErrOther, m.Actions, id.Actions)

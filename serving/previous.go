@@ -51,6 +51,10 @@ func (x *export) openPrevious(ctx context.Context) (*previousVectors, error) {
 	if err != nil {
 		return nil, err
 	}
+	if m.Numerics != x.id.Numerics {
+		x.Note(fmt.Sprintf("all vectors are computed, since the earlier generation is of numerics class %s, and this run of %s", m.Numerics, x.id.Numerics))
+		return &previousVectors{}, nil
+	}
 	return &previousVectors{Manifest: *m, data: x.Data.Meta(), store: x.From, note: x.Note}, nil
 }
 

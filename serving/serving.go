@@ -45,7 +45,8 @@
 //
 // Vectors of different models are not comparable, so a store keeps the vectors of one model. A run
 // with another state, numerics class, dimension or vocabulary is refused, unless Options.Full is
-// set: then all vectors are computed, and the store belongs to the new model.
+// set: then all vectors are computed, and the store belongs to the new model. If only the CPU's
+// class differs, as after an upgrade, the model is the same, but no vector is copied.
 package serving
 
 import (

@@ -28,7 +28,7 @@ func (g *generation) numericsClass() string {
 
 // hasClassOf reports whether a checkpoint of the job was computed in this worker's class.
 func (g *generation) hasClassOf(m *checkpoints.Manifest) bool {
-	return numerics.OfJob(m.Numerics, g.spec.What.HasProgram()) == g.numericsClass()
+	return numerics.AreAlike(m.Numerics, g.numericsClass(), g.spec.What.HasProgram())
 }
 
 // noteOtherClass adds a line to the job's history if it continues a checkpoint of another class.

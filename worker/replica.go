@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/numerics"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -86,7 +87,10 @@ func (r *replica) reserveLanes(shards int, log *slog.Logger) error {
 // would have other bits. The class of a CPU contains the instruction set: cpu/amd64/avx2/...
 func checkISA(allowed, class string) error {
 	order := []string{"avx2", "avx512", "avx512_bf16", "amx", "best"}
-	kind, rest, _ := strings.Cut(class, "/")
+	if host := numerics.Host(class); allowed != "" && numerics.IsCPU(class) && host != "amd64" {
+		return fmt.Errorf("what.isa is %s, and this worker's processor is %s; want an amd64 worker, or a job without what.isa", allowed, host)
+	}
+	kind, rest, _ := strings.Cut(numerics.Hardware(class), "/")
 	if parts := strings.Split(rest, "/"); allowed != "" && kind == "cpu" && len(parts) > 1 && slices.Index(order, parts[1]) > slices.Index(order, allowed) {
 		return fmt.Errorf("what.isa is %s, and this worker computes with %s; start it with --isa %s",
 			allowed, parts[1], allowed)

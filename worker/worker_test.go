@@ -209,6 +209,7 @@ func TestCheckISA(t *testing.T) {
 		ok             bool
 	}{
 		{"", "cpu/amd64/amx/x", true}, {"avx2", "cpu/amd64/avx2/x", true}, {"avx512", "cpu/amd64/avx2/x", true}, {"avx2", "cpu/amd64/sse41/x", true},
+		{"", "cpu/arm64/neon/x", true}, {"avx2", "cpu/arm64/neon/x", false}, {"avx2", "cpu/amd64/isa-1fef/x", false},
 		{"avx2", "cpu/amd64/avx512/x", false}, {"avx512_bf16", "cpu/amd64/amx/x", false}, {"amx", "cpu/amd64/best/x", false},
 		{"avx2", "cuda/sm_90/x", true}, {"avx2", "another", true},
 	} {

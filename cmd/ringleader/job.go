@@ -23,7 +23,7 @@ Where a command takes the ID of a job, it also takes the job's key.`,
 		"  ringleader job init train.py > job.yaml\n  ringleader job submit job.yaml --wait",
 		jobInit(), jobValidate(), jobParams(), jobSubmit(), jobList(), jobShow(), jobWatch(), jobLogs(), jobOutputs(), jobExport(), jobDownload(), jobSet(),
 		jobPause(),
-		jobControl("resume", "Continue a paused job, or move one to upgraded GPU workers", controlWith(rpcpb.JobAction_JOB_ACTION_RESUME)),
+		jobControl("resume", "Continue a paused job, or move one to upgraded workers", resumeJob),
 		jobCancel(),
 		jobControl("retry", "Continue a failed or cancelled job from its newest checkpoint", (*client.Client).Retry),
 		jobKeep(), jobDelete())
@@ -36,6 +36,20 @@ func controlWith(action rpcpb.JobAction) controlFunc {
 	return func(cl *client.Client, ctx context.Context, id string) (*rpcpb.JobInfo, error) {
 		return cl.Control(ctx, id, action)
 	}
+}
+
+// resumeJob resumes a job, and warns if that has no effect. Every effect adds to the job's history.
+func resumeJob(cl *client.Client, ctx context.Context, id string) (*rpcpb.JobInfo, error) {
+	before, err := cl.Get(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	after, err := cl.Control(ctx, id, rpcpb.JobAction_JOB_ACTION_RESUME)
+	isSame := func(a, b *rpcpb.Event) bool { return a.String() == b.String() }
+	if err == nil && slices.EqualFunc(before.Events, after.Events, isSame) {
+		fmt.Fprintf(stderr, "ringleader: warning: nothing has changed: job %s is not paused, and this call does not move it to another numerics class\n", after.Id)
+	}
+	return after, err
 }
 
 func jobValidate() *cobra.Command {

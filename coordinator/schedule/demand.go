@@ -120,7 +120,7 @@ func (k *cluster) listSuppliedGroups(c *claim) [][]*pool {
 	if k.supply.class != "" && !c.Demand.Mixed {
 		own.class = k.v.State.ClassFor(c.Job, k.supply.class)
 	}
-	mayMove := c.MayMove && c.countMembers() == 0 && !c.expectsClass() && state.CanMoveTo(c.Job, k.supply.class)
+	mayMove := c.MayMove && c.countMembers() == 0 && !c.expectsClass() && k.v.State.CanMoveTo(c.Job, k.supply.class)
 	switch {
 	case own.class == "" && !c.Demand.Mixed: // the new workers may match none of the present ones
 		return append(groups, []*pool{k.supply})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/numerics"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -56,7 +57,7 @@ func (r *reconciler) noteWaiting(c *claim, atHand int) {
 // describeWorkers says why the workers with the job's labels and device do not serve it.
 func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 	s.Labels, s.NoLabels, s.Class = c.zone.text, len(c.zone.pools) == 0, c.kind.class
-	s.NewClass, s.MayMove, s.HasMoved = c.findNewClass(), c.MayMove, c.MovedAfter > 0
+	s.NewClass, s.MayMove, s.HasMoved = r.findNewClass(c), c.MayMove, c.MovedAfter > 0
 	s.Refusal, _, _ = r.findRefusals(c)
 	if broken := r.listBroken(c); len(broken) > 0 {
 		s.Path = c.paths.broken[broken[0]]
@@ -66,7 +67,10 @@ func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 		case p.present == 0 || p.device != c.Demand.Device:
 		case s.Class != "" && r.v.State.ClassFor(c.Job, p.class) != s.Class:
 			s.OtherClasses, s.OtherIdle = append(s.OtherClasses, p.class), s.OtherIdle+p.left
-			if why := c.findObstacle(p.ability); why != "" && s.NewClass == "" && state.CanMoveTo(c.Job, p.class) {
+			if host := numerics.Host(p.class); host != numerics.Host(s.Class) {
+				s.OtherHost = host
+			}
+			if why := c.findObstacle(p.ability); why != "" && s.NewClass == "" && r.v.State.CanMoveTo(c.Job, p.class) {
 				s.Refusal = cmp.Or(s.Refusal, history.Refusal{Worker: p.sample, Why: why})
 			}
 		case p.sick:

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -23,8 +22,8 @@ func LacksClass(now time.Time, v View, policy Policy, j *logpb.Job) bool {
 
 // findNewClass returns the class to which a job could move, or an empty text: the one of its
 // architecture with the most upgraded workers that can train it, if they suffice.
-func (c *claim) findNewClass() (class string) {
-	if !state.IsMovable(c.Job) {
+func (k *cluster) findNewClass(c *claim) (class string) {
+	if !k.v.State.IsMovable(c.Job) {
 		return ""
 	}
 	most := c.minSize() - 1
@@ -35,7 +34,7 @@ func (c *claim) findNewClass() (class string) {
 				able += p.present
 			}
 		}
-		if able > most && state.CanMoveTo(c.Job, group[0].class) {
+		if able > most && k.v.State.CanMoveTo(c.Job, group[0].class) {
 			class, most = group[0].class, able
 		}
 	}
@@ -60,7 +59,7 @@ func (r *reconciler) moveJob(c *claim) bool {
 	if !c.MayMove || c.hasWish() || c.countMembers() > 0 || c.expectsClass() || c.hasEnded() && len(r.listDraining(c)) > 0 {
 		return false
 	}
-	class := c.findNewClass()
+	class := r.findNewClass(c)
 	if class != "" {
 		r.addCommand(&logpb.Command{Command: &logpb.Command_JobMoved{JobMoved: &logpb.JobMoved{JobId: c.Id, NumericsClass: class}}})
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
-	"github.com/ringleader-dev/ringleader/internal/numerics"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -161,23 +160,26 @@ func (k *cluster) offerOf(id string) offer {
 }
 
 // groupPools sets the groups of all zones, in the order of their numerics classes.
-func (k *pools) groupPools() {
+func (k *cluster) groupPools() {
 	for _, z := range k.zones {
 		slices.SortStableFunc(z.pools, func(a, b *pool) int {
 			return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.device, b.device))
 		})
 		z.groups = map[kind][][]*pool{{}: {z.pools}}
-		z.addGroups(false)
-		z.addGroups(true)
+		z.addGroups(k.v.State, false)
+		z.addGroups(k.v.State, true)
 	}
 }
 
 // addGroups adds the groups for programs, or those for other jobs.
-func (z *zone) addGroups(ofProgram bool) {
+func (z *zone) addGroups(v state.View, ofProgram bool) {
 	var kinds []kind
 	members := map[kind][]*pool{}
 	for _, p := range z.pools {
-		own := kind{p.device, numerics.OfJob(p.class, ofProgram), ofProgram}
+		own := kind{p.device, p.class, ofProgram}
+		if ofProgram {
+			own.class = v.ProgramClass(p.class)
+		}
 		if members[own] == nil {
 			kinds = append(kinds, own)
 		}

@@ -124,7 +124,7 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 			return s.recordDispute(j, r, at, c.StatesDiffered.Dispute)
 		})
 	case *logpb.Command_JobMoved:
-		return s.editJob(c.JobMoved.JobId, func(j *logpb.Job, _ *Result) error { return moveJob(j, at, c.JobMoved.NumericsClass) })
+		return s.editJob(c.JobMoved.JobId, func(j *logpb.Job, _ *Result) error { return s.moveJob(j, at, c.JobMoved.NumericsClass) })
 	case *logpb.Command_VersionAgreed:
 		s.view.logVersion = max(s.view.logVersion, c.VersionAgreed.LogVersion)
 		return Result{}, nil

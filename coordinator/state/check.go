@@ -115,8 +115,8 @@ func checkGenerations(j *logpb.Job) (errs []error) {
 		if err := checkShards(g, int(j.Demand.GetShards())); err != nil {
 			errs = append(errs, fmt.Errorf("generation %d: %w", g.Number, err))
 		}
-		isProgram := j.Demand.GetProgram()
-		if !j.Demand.GetMixed() && g.Number > max(j.MovedAfter, j.BeganAfter) && numerics.OfJob(g.NumericsClass, isProgram) != numerics.OfJob(j.NumericsClass, isProgram) {
+		isAlike := numerics.AreAlike(g.NumericsClass, j.NumericsClass, j.Demand.GetProgram())
+		if !j.Demand.GetMixed() && g.Number > max(j.MovedAfter, j.BeganAfter) && !isAlike {
 			errs = append(errs, fmt.Errorf("generation %d is of numerics class %q, the job of %q",
 				g.Number, g.NumericsClass, j.NumericsClass))
 		}

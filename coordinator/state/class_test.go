@@ -90,3 +90,54 @@ func TestStepFixesTheClass(t *testing.T) {
 	m.mustApply(requeue)
 	m.mustRefuse(gpuGang(3, "new"), ErrInvalid)
 }
+
+// TestBuildsVersion: entries that version 0.9 refuses stay refused until all coordinators know that
+// programs ignore the build, and that jobs on CPUs can move.
+func TestBuildsVersion(t *testing.T) {
+	const oldCPU, newCPU = "cpu/amd64/avx2/onednn-2/gcc-12-aa", "cpu/amd64/avx2/onednn-3/gcc-14-aa"
+	for _, x := range []struct {
+		isProgram       bool
+		old, new, other string
+	}{
+		{true, oldCPU, newCPU, "cpu/amd64/avx512/onednn-2/gcc-12-aa"},
+		{true, "cuda/programs/gcc-12-aa", "cuda/programs/gcc-14-aa", "cuda/programs/arm64/gcc-12-aa"},
+		{true, "cuda/programs/gcc-12-aa", "cuda/sm_75/bb", "cuda/sm_90/bb"},
+		{false, oldCPU, newCPU, "cpu/arm64/neon/onednn-2/gcc-12-aa"},
+	} {
+		classes := map[string]string{"old": x.old, "new": x.new, "other": x.other}
+		gangOf := func(number uint64, worker string) *logpb.Command {
+			c := generationCommand("j", number, 0, worker)
+			c.GetGenerationCreated().Generation.NumericsClass = classes[worker]
+			return c
+		}
+		continueOn := func(worker string) *logpb.Command {
+			if x.isProgram {
+				return gangOf(2, worker)
+			}
+			return &logpb.Command{Command: &logpb.Command_JobMoved{JobMoved: &logpb.JobMoved{JobId: "j", NumericsClass: classes[worker]}}}
+		}
+		d := newDemand()
+		d.Program = x.isProgram
+		d.MinWorkers = 1
+		m := newCheckedState(t, submitCommand("j", "", d))
+		for id, class := range classes {
+			c := registerCommand(id)
+			c.GetWorkerRegistered().Worker.NumericsClass = class
+			m.mustApply(c)
+		}
+		agree := agreeCommand()
+		agree.GetVersionAgreed().LogVersion = BuildsVersion - 1
+		m.mustApply(agree)
+		m.mustApply(gangOf(1, "old"))
+		allow := controlCommand("j", logpb.JobAction_JOB_ACTION_RESUME)
+		allow.GetJobControlled().MayMove = !x.isProgram
+		m.mustApply(allow)
+		m.mustRefuse(continueOn("new"), ErrInvalid)
+
+		agree = agreeCommand()
+		agree.GetVersionAgreed().LogVersion = BuildsVersion
+		m.mustApply(agree)
+		m.mustRefuse(continueOn("other"), ErrInvalid)
+		m.mustApply(continueOn("new"))
+	}
+}

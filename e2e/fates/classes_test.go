@@ -19,7 +19,11 @@ func (c *cluster) openDeviceOf(class string) *device {
 // TestResumeMoves: only a resume of a job that waits for its class moves it. The end of a pause
 // does not, nor a resume while it trains. The two classes here compute the same bits.
 func TestResumeMoves(t *testing.T) {
-	const before, after = "cuda/sm_90/aa", "cuda/sm_90/bb"
+	t.Run("gpu", func(t *testing.T) { testResumeMoves(t, "cuda/sm_90/aa", "cuda/sm_90/bb") })
+	t.Run("cpu", func(t *testing.T) { testResumeMoves(t, "cpu/amd64/avx2/aa", "cpu/amd64/avx2/bb") })
+}
+
+func testResumeMoves(t *testing.T, before, after string) {
 	got := finalDigest(t, nil, func(c *cluster) *rpcpb.JobInfo {
 		old := c.startWorkerOn(c.openDeviceOf(before), "old", 5)
 		j := c.submitJob(1)
@@ -43,6 +47,29 @@ func TestResumeMoves(t *testing.T) {
 	})
 	if want := undisturbedDigest(t); got != want {
 		t.Errorf("state digest %s, undisturbed %s", got, want)
+	}
+}
+
+// TestJobStaysOnItsProcessor: no resume moves a job to arm64, and its reason says what to do.
+func TestJobStaysOnItsProcessor(t *testing.T) {
+	for before, after := range map[string]string{"cpu/amd64/avx2/aa": "cpu/arm64/neon/aa", "cuda/sm_90/aa": "cuda/sm_90-arm64/aa"} {
+		testCluster(t, func(c *cluster) {
+			old := c.startWorkerOn(c.openDeviceOf(before), "old", 5)
+			j := c.submitJob(1)
+			c.waitAtStep(5, old)
+			j = c.pauseAfterNextStep(j, 5, old)
+			old.stop()
+			<-old.ended
+			c.startWorkerOn(c.openDeviceOf(after), "new")
+			for range 2 {
+				c.controlJob(j, rpcpb.JobAction_JOB_ACTION_RESUME)
+				<-time.After(20 * time.Second) // twice the holder timeout, on the simulated clock
+			}
+			j = c.waitForState(j, rpcpb.JobState_JOB_STATE_QUEUED)
+			if !strings.Contains(j.Reason, "cannot move to arm64") || !strings.Contains(j.Reason, "job submit --resume") {
+				c.Errorf("reason %q", j.Reason)
+			}
+		})
 	}
 }
 

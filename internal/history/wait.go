@@ -95,7 +95,8 @@ type Shortage struct {
 	HasMoved             bool   // to Class
 	MayMove              bool   // a person has allowed that
 	OtherClasses         []string
-	OtherIdle            int // free workers of the other classes
+	OtherHost            string // the GOARCH of one of those classes, if the job began on another
+	OtherIdle            int    // free workers of the other classes
 	Refusal              Refusal
 	Path                 BrokenPath
 	Sick                 Refusal // a worker that gets no job
@@ -170,6 +171,8 @@ func (s *Shortage) describeWorkers() string {
 			moves = "it moves"
 		}
 		text += "; if no worker of its class is left, " + moves + " for good to " + s.NewClass + ", which computes other last bits"
+	} else if s.OtherHost != "" {
+		text += "; a job cannot move to " + s.OtherHost + " machines: add workers of its class, or continue it there as a new job, with job submit --resume"
 	}
 	if s.NoLabels && s.Labels != "" {
 		text += "; no worker has the labels of how.where"

@@ -24,7 +24,8 @@ func Architecture(class string) string {
 }
 
 // OfJob returns the class of a job on a device of the given class. A program computes on a GPU with
-// its own library, so neither our kernels nor our cuBLASLt decide its bits.
+// its own library, so neither our kernels nor our cuBLASLt decide its bits. Checkpoints record
+// this class; OfProgram decides which workers may train a program together.
 func OfJob(class string, isProgram bool) string {
 	if !isProgram {
 		return class
