@@ -9,9 +9,26 @@ type SelfChecked interface {
 	BFloat16Fault() error
 }
 
+// BFloat16Optional is a device whose hardware may lack bfloat16.
+type BFloat16Optional interface {
+	// BFloat16Missing returns an error that says which hardware is needed, or nil.
+	BFloat16Missing() error
+}
+
+// RequireBFloat16 returns an error if a device's hardware lacks bfloat16. It computes nothing.
+func RequireBFloat16(d Device) error {
+	if optional, ok := As[BFloat16Optional](d); ok {
+		return optional.BFloat16Missing()
+	}
+	return nil
+}
+
 // CheckPrecision returns an error if no built-in model may compute on a device with this value of
 // what.precision.
 func CheckPrecision(d Device, precision string) error {
+	if err := RequireBFloat16(d); err != nil && precision == "bfloat16" {
+		return fmt.Errorf("what.precision bfloat16: %w; set what.precision to float32, or use another device", err)
+	}
 	if checked, ok := As[SelfChecked](d); ok && precision == "bfloat16" {
 		if err := checked.BFloat16Fault(); err != nil {
 			return fmt.Errorf("what.precision bfloat16: %s has failed its check: %w; want float32, or another device", d.Name(), err)

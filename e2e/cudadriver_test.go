@@ -21,7 +21,7 @@ func TestCUDAUnsupported(t *testing.T) {
 		"LD_LIBRARY_PATH=":                    "no NVIDIA driver: libcuda.so.1 cannot be loaded; install a driver for CUDA 12 or newer",
 		requireEmulation(t, "driver=11080"):   "the NVIDIA driver is for CUDA 11.8; install one for CUDA 12 or newer",
 		requireEmulation(t, "devices=none"):   "the NVIDIA driver finds no GPU; check nvidia-smi",
-		requireEmulation(t, "capability=7.5"): "compute capability 7.5: want at least 8.0",
+		requireEmulation(t, "capability=7.0"): "compute capability 7.0: want at least 7.5",
 	} {
 		t.Run(setting, func(t *testing.T) {
 			name, value, _ := strings.Cut(setting, "=")
@@ -52,6 +52,7 @@ func TestCUDALeftToPrograms(t *testing.T) {
 	requireCUDA(t)
 	for _, c := range []struct{ order, flag, class string }{
 		{"", "--allow-programs", "cuda/sm_90/"},
+		{"capability=7.5", "--allow-programs", "cuda/sm_75/"},
 		{"", "--only-programs", "cuda/programs/"},
 		{"mode=exclusive", "--allow-programs", "cuda/programs/"},
 		{"mode=exclusive", "--allow-programs=false", "cuda/sm_90/"},

@@ -71,7 +71,7 @@ func (s *Spec) noteSlowPrecision() []string {
 		return nil
 	}
 	return []string{"what.precision is float32, so the matrix products use none of the GPU's tensor cores, and a step has about twice " +
-		"the memory traffic; bfloat16 avoids both, and gives the job different weights (`ringleader job init --device cuda` writes such a job)"}
+		"the memory traffic; bfloat16 avoids both on an A100 or newer, and gives the job different weights (`ringleader job init --device cuda` writes such a job)"}
 }
 
 // layer is a source of values: the file or an assignment. Later layers win.

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Compiles device/cuda/kernels/*.cu into images in kernels/built: machine code for sm_80 and sm_90, and
-# PTX for later architectures. All images load on drivers for CUDA 12.0 and newer. Warnings are errors,
+# Compiles device/cuda/kernels/*.cu into images in kernels/built: machine code for sm_75, sm_80 and sm_90,
+# and PTX for later architectures. All images load on drivers for CUDA 12.0 and newer. Warnings are errors,
 # and so are register spills on sm_90. built/*.txt has the assembler's
-# report about registers, shared memory and spills.
+# report about registers, shared memory and spills. Tests interpret the PTX in built/sm_75.
 #
 #   cuda-kernels.sh TOOLKIT
 set -euo pipefail
@@ -10,7 +10,7 @@ export toolkit=$1
 self=$(realpath "$0")
 export self
 cd "$(dirname "$0")/../device/cuda/kernels"
-mkdir -p built
+mkdir -p built/sm_75
 shopt -s nullglob
 
 # Drivers for CUDA 12 load neither machine code nor PTX of CUDA 13. nvcc 13 therefore compiles to PTX
@@ -25,10 +25,11 @@ compile() {
   [ -n "$(find "$kernels" ./*.cuh "$self" -newer "$to.ptx" 2>&1)" ] || return 0
   echo "nvcc $kernels"
   rm -f "$to.txt"
-  for arch in 80 90; do
+  for arch in 75 80 90; do
     "$toolkit/bin/nvcc" -ptx -std=c++17 -O3 -fmad=false -Werror all-warnings -arch=compute_$arch "$kernels" -o "$to.part" || return 1
     sed -i "s/^\.version .*/.version $ptx_version/" "$to.part"
     "$assembler" -v -O3 --warning-as-error -arch=sm_$arch "$to.part" -o "$to.sm_$arch.cubin" 2>>"$to.txt" || { cat "$to.txt" >&2; return 1; }
+    [ $arch != 75 ] || mv "$to.part" "built/sm_75/${kernels%.cu}.ptx"
   done
   mv "$to.part" "$to.ptx" # the one for sm_90
 }

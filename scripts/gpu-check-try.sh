@@ -57,8 +57,20 @@ want fail 'want it to fall' job
 check declined 1 products=declined --only job
 want fail 'cuBLASLt declined matrix products count=' job
 
-check old 1 capability=7.5
-want fail 'compute capability 7.5' device
+check old 1 capability=7.0
+want fail 'compute capability 7.0' device
+
+check turing 0 capability=7.5 --all
+want pass 'bfloat16 is not applicable' conformance job timing step loss
+want pass '' device repeat train
+
+# The job of full size must fit into 6.4 GB, which leaves two workers 0.6 GB each for their contexts.
+# Kernels that compute nothing allocate as usual.
+gpu-check/ringleader job init --device cuda >full.yaml
+RINGLEADER_EMULATION=capability=7.5,kernels=skipped,memory=6100 gpu-check/ringleader local full.yaml --dir full --workers 1 \
+  --set=what.{data=gpu-check/data,precision=float32,steps=2} --set=how.deadlines.{hang,assemble}=5m \
+  --set "what.users_per_shard=$(sed -n 's/^turing_users=\([0-9]*\).*/\1/p' gpu-check/gpu-check)" >full.out 2>&1 ||
+  die "two workers do not fit on a T4: $(cat full.out)"
 
 unset LD_LIBRARY_PATH
 if [[ $(gpu-check/ringleader devices) != *'no NVIDIA driver'* ]] || [ -e /usr/local/nvidia ] || [ -e /usr/local/cuda/compat ]; then

@@ -24,6 +24,7 @@ type gpu struct {
 	ctx         cu.CUContext
 	modules     []cu.Module
 	kernels     map[string]cu.Function
+	noBFloat16  error        // see BFloat16Missing
 	baseline    int64        // bytes in use when the device was opened
 	peak        atomic.Int64 // maximum of bytes in use since then
 
@@ -150,7 +151,7 @@ func (d *gpu) warmUp() error {
 		return errors.Join(err, l.Close())
 	}
 	a, b, c := device.Matrix(buf, n, n), device.Matrix(buf.Slice(n*n, buf.N), n, n), device.Matrix(buf.Slice(2*n*n, buf.N), n, n)
-	for _, precision := range []device.Precision{device.Float32, device.BFloat16} {
+	for _, precision := range d.listPrecisions() {
 		l.SetPrecision(precision)
 		l.MatMul(c, 1, a, false, b, true, 0)  // forward
 		l.MatMul(c, 1, a, false, b, false, 0) // gradient of the input

@@ -8,14 +8,17 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"runtime"
 	"slices"
 
 	"gorgonia.org/cu"
 
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
+	"github.com/ringleader-dev/ringleader/internal/numerics"
 )
 
-// scripts/cuda-kernels.sh compiles the images: NAME.sm_80.cubin and NAME.sm_90.cubin with machine
+// scripts/cuda-kernels.sh compiles the images: NAME.sm_75.cubin and the like with machine
 // code, and NAME.ptx, which the driver compiles for later architectures.
 //
 //go:embed kernels/built/*.cubin kernels/built/*.ptx
@@ -34,8 +37,10 @@ var readImage = func(file string) ([]byte, error) { return images.ReadFile(path.
 // Machine code runs on all GPUs with the same major number and at least the same minor number.
 func imageSuffix(major, minor int) (string, error) {
 	switch {
+	case major == 7 && minor >= 5:
+		return ".sm_75.cubin", nil
 	case major < 8:
-		return "", unsupported(fmt.Sprintf("compute capability %d.%d: want at least 8.0, as from the A100 on; older GPUs train only programs, with --allow-programs", major, minor))
+		return "", unsupported(fmt.Sprintf("compute capability %d.%d: want at least 7.5, as from the T4 on; older GPUs train only programs, with --allow-programs", major, minor))
 	case major < 10:
 		return fmt.Sprintf(".sm_%d0.cubin", major), nil
 	}
@@ -67,8 +72,22 @@ func (d *gpu) loadKernels() error {
 			return err
 		}
 	}
-	d.class = fmt.Sprintf("cuda/sm_%d%d/%x", major, minor, h.Sum(nil)[:4])
+	d.class = numerics.OnHost(fmt.Sprintf("cuda/sm_%d%d/%x", major, minor, h.Sum(nil)[:4]), runtime.GOARCH)
+	if major < 8 {
+		d.noBFloat16 = fmt.Errorf("%s has no bfloat16: its compute capability is %d.%d, want at least 8.0", d.name, major, minor)
+	}
 	return nil
+}
+
+// BFloat16Missing implements device.BFloat16Optional.
+func (d *gpu) BFloat16Missing() error { return d.noBFloat16 }
+
+// listPrecisions returns the precisions in which the GPU can compute.
+func (d *gpu) listPrecisions() []device.Precision {
+	if d.noBFloat16 != nil {
+		return []device.Precision{device.Float32}
+	}
+	return []device.Precision{device.Float32, device.BFloat16}
 }
 
 func (d *gpu) loadImage(name, image string) error {

@@ -140,6 +140,9 @@ func (l *lane) Close() error {
 func (l *lane) SetPrecision(p device.Precision) {
 	o := l.beginOp("SetPrecision")
 	o.Want(p == device.Float32 || p == device.BFloat16, "precision %d: want Float32 or BFloat16", p)
+	if p == device.BFloat16 && l.dev.noBFloat16 != nil {
+		o.Fail("%w; use float32", l.dev.noBFloat16)
+	}
 	if o.OK() {
 		l.bf16 = p == device.BFloat16
 	}

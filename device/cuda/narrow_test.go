@@ -16,6 +16,10 @@ func TestSelfCheck(t *testing.T) {
 	for name, o := range map[string]Options{"library": {}, "own": {OwnProducts: true}} {
 		t.Run(name, func(t *testing.T) {
 			d := openWith(t, o).(*gpu)
+			if d.noBFloat16 != nil {
+				defer d.Close()
+				t.Skip(d.noBFloat16)
+			}
 			if err := d.BFloat16Fault(); err != nil || !d.check.done {
 				t.Errorf("verdict %v, done %t", err, d.check.done)
 			}

@@ -27,7 +27,11 @@ func (d *gpu) openProducts(own bool) error {
 	if err != nil {
 		return fmt.Errorf("count multiprocessors: %w", err)
 	}
-	algorithms, err := library.Fingerprint()
+	fingerprint := library.Fingerprint
+	if d.noBFloat16 != nil {
+		fingerprint = library.FingerprintFloat32
+	}
+	algorithms, err := fingerprint()
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func productsOf(t *testing.T, d device.Device, again int, between func(l *lane))
 	device.Upload(l, buf, x)
 	a, c := device.Matrix(buf, rows, inner), device.Matrix(buf.Slice(rows*inner, buf.N), rows, rows)
 	for i := range again {
-		for _, precision := range []device.Precision{device.Float32, device.BFloat16} {
+		for _, precision := range d.(*gpu).listPrecisions() {
 			l.SetPrecision(precision)
 			l.MatMul(c, 1, a, false, a, true, 0)
 			got := make([]float32, rows*rows)
@@ -112,8 +112,8 @@ func TestPlans(t *testing.T) {
 	const times = 3
 	var free []int64
 	got := productsOf(t, d, times, func(l *lane) {
-		if len(l.plans) != 2 {
-			t.Errorf("%d plans for two products", len(l.plans))
+		if len(l.plans) != len(d.listPrecisions()) {
+			t.Errorf("%d plans for one product in each precision", len(l.plans))
 		}
 		if err := d.withContext(func() error {
 			l.dropPlans()

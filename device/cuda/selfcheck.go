@@ -31,6 +31,9 @@ type selfCheck struct {
 // or that fails. A GPU without the few megabytes for this gets no verdict until the next call: a
 // job would fail there with an error that names the memory.
 func (d *gpu) BFloat16Fault() error {
+	if d.noBFloat16 != nil {
+		return d.noBFloat16
+	}
 	c := &d.check
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,6 +16,7 @@ package devicetest
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/device"
@@ -84,6 +85,9 @@ func scenarios() []scenario {
 
 // scenariosOf returns the scenarios of all operators that a device has.
 func scenariosOf(d device.Device) []scenario {
+	if device.RequireBFloat16(d) != nil {
+		return slices.DeleteFunc(scenarios(), func(s scenario) bool { return strings.HasPrefix(s.name, "BFloat16") })
+	}
 	if _, ok := device.As[device.NarrowDevice](d); ok {
 		return append(scenarios(), narrowScenarios()...)
 	}

@@ -50,6 +50,9 @@ func testNarrowAttentionRange(e *env) {
 
 func testAttentionRange(e *env) {
 	for _, precision := range []device.Precision{device.BFloat16, device.Float32} {
+		if precision == device.BFloat16 && device.RequireBFloat16(e.dev) != nil {
+			continue
+		}
 		e.lane.SetPrecision(precision)
 		for _, c := range e.extremeCases() {
 			e.checkSoftmax(c, e.runAttention)

@@ -59,7 +59,7 @@ def main():
     out = pathlib.Path(sys.argv[1])
     device = out / "device" / "device.txt"
     facts = dict(line.split(": ", 1) for line in device.read_text().splitlines() if ": " in line) if device.exists() else {}
-    groups = {title: runs(out / name) for name, title in (("timing", "One shard of the published size in bfloat16"), ("step", "Step of the published size"), ("loss", "The exact loss alone, forward and backward")) if (out / name).is_dir()}
+    groups = {title: runs(out / name) for name, title in (("timing", "One shard of the published model"), ("step", "Step of the published size"), ("loss", "The exact loss alone, forward and backward")) if (out / name).is_dir()}
     if not groups and not any(out.glob("*/table.md")):
         return
     reports = [r for found in groups.values() for group in found.values() for r in group.values()]

@@ -8,15 +8,24 @@ import "C"
 import (
 	"encoding/binary"
 	"hash/fnv"
+	"slices"
 	"strconv"
 )
 
 // Fingerprint returns a hash of the algorithms that the library selects for typical products of
 // training steps. The library may select different algorithms on two models of GPU with the same
 // architecture and number of multiprocessors. The context must be current.
-func (l *Library) Fingerprint() (string, error) {
+func (l *Library) Fingerprint() (string, error) { return l.hashAlgorithms(typicalProducts()) }
+
+// FingerprintFloat32 is Fingerprint for a GPU without bfloat16, where the library may answer a
+// request for that type with an error.
+func (l *Library) FingerprintFloat32() (string, error) {
+	return l.hashAlgorithms(slices.DeleteFunc(typicalProducts(), func(s Shape) bool { return s.BFloat16 }))
+}
+
+func (l *Library) hashAlgorithms(shapes []Shape) (string, error) {
 	hash := fnv.New32a()
-	for _, s := range typicalProducts() {
+	for _, s := range shapes {
 		p, err := l.Plan(s)
 		if err != nil {
 			return "", err

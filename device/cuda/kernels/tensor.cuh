@@ -19,20 +19,6 @@
 #include "../emulation/tensor.h"
 #else
 
-// c += a*b for bf16 operands. Products are exact, sums are float32.
-__device__ __forceinline__ void mma_bf16(float (&c)[4], const uint32_t (&a)[4], const uint32_t (&b)[2]) {
-  asm volatile("mma.sync.aligned.m16n8k16.row.col.f32.bf16.bf16.f32 {%0,%1,%2,%3}, {%4,%5,%6,%7}, {%8,%9}, {%0,%1,%2,%3};"
-      : "+f"(c[0]), "+f"(c[1]), "+f"(c[2]), "+f"(c[3])
-      : "r"(a[0]), "r"(a[1]), "r"(a[2]), "r"(a[3]), "r"(b[0]), "r"(b[1]));
-}
-
-// Rounds two floats to bf16, to nearest even, and packs them into a register, lo in the lower half.
-__device__ __forceinline__ uint32_t pack_bf16(float lo, float hi) {
-  uint32_t r;
-  asm("cvt.rn.bf16x2.f32 %0, %1, %2;" : "=r"(r) : "f"(hi), "f"(lo));
-  return r;
-}
-
 // Converts a pointer to a shared-memory address for PTX.
 __device__ __forceinline__ uint32_t shared_address(const void *p) { return static_cast<uint32_t>(__cvta_generic_to_shared(p)); }
 
@@ -52,6 +38,29 @@ __device__ __forceinline__ void ldmatrix_x4_trans(uint32_t (&r)[4], const void *
                : "memory");
 }
 
+#if __CUDA_ARCH__ < 800
+// sm_75 lacks these instructions. Only bfloat16 needs them, which the host refuses on such a GPU. If
+// one is reached all the same, the kernel fails instead of giving a wrong result.
+__device__ __forceinline__ void mma_bf16(float (&)[4], const uint32_t (&)[4], const uint32_t (&)[2]) { __trap(); }
+__device__ __forceinline__ uint32_t pack_bf16(float, float) { __trap(); return 0; }
+template <int BYTES> __device__ __forceinline__ void copy_async(void *, const void *, bool) { __trap(); }
+__device__ __forceinline__ void commit_copies() { __trap(); }
+template <int PENDING> __device__ __forceinline__ void await_copies() { __trap(); }
+#else
+// c += a*b for bf16 operands. Products are exact, sums are float32.
+__device__ __forceinline__ void mma_bf16(float (&c)[4], const uint32_t (&a)[4], const uint32_t (&b)[2]) {
+  asm volatile("mma.sync.aligned.m16n8k16.row.col.f32.bf16.bf16.f32 {%0,%1,%2,%3}, {%4,%5,%6,%7}, {%8,%9}, {%0,%1,%2,%3};"
+      : "+f"(c[0]), "+f"(c[1]), "+f"(c[2]), "+f"(c[3])
+      : "r"(a[0]), "r"(a[1]), "r"(a[2]), "r"(a[3]), "r"(b[0]), "r"(b[1]));
+}
+
+// Rounds two floats to bf16, to nearest even, and packs them into a register, lo in the lower half.
+__device__ __forceinline__ uint32_t pack_bf16(float lo, float hi) {
+  uint32_t r;
+  asm("cvt.rn.bf16x2.f32 %0, %1, %2;" : "=r"(r) : "f"(hi), "f"(lo));
+  return r;
+}
+
 // Starts to copy 8 or 16 aligned bytes from global to shared memory. Unless they are wanted, the
 // target becomes 0.
 template <int BYTES> __device__ __forceinline__ void copy_async(void *to, const void *from, bool wanted) {
@@ -66,6 +75,7 @@ template <int BYTES> __device__ __forceinline__ void copy_async(void *to, const 
 // its groups but the newest PENDING. Other threads need a barrier after that.
 __device__ __forceinline__ void commit_copies() { asm volatile("cp.async.commit_group;" ::: "memory"); }
 template <int PENDING> __device__ __forceinline__ void await_copies() { asm volatile("cp.async.wait_group %0;" ::"n"(PENDING) : "memory"); }
+#endif
 
 // Approximations of 2^x and 1/x, only for results in bfloat16. Their last bits may depend on the
 // architecture, and differ from those of the twins.

@@ -172,6 +172,7 @@ LT int cublasLtMatmulAlgoGetHeuristic(void *, void *desc, void *a, void *b, void
   auto prefer = static_cast<Preference *>(preference);
   if (call.refused) return LT_EXECUTION_FAILED;
   if (auto why = described(p, *static_cast<Description *>(desc), layout(a), layout(b), layout(c), layout(d))) return wrong(why);
+  if (configuration().major < 8 && layout(a).type == LT_R_16BF) return wrong("bfloat16 below compute capability 8.0");
   if (wanted < 1 || (*found = p.rows > 1 && !configuration().declines_products) == 0) return LT_NOT_SUPPORTED;
   p.parts = p.inner > 32 && prefer->set[LT_PREF_REDUCTION_SCHEMES] & LT_REDUCTION_COMPUTE_TYPE ? 2 : 1;
   if (p.workspace() > prefer->workspace || configuration().whole_sums) p.parts = 1;

@@ -11,6 +11,10 @@ void require_whole_warp(Register members, Lanes active) {
   });
 }
 
+void trap(Warp &, const Instruction &, Lanes active) {
+  if (active) throw Error("the kernel has trapped");
+}
+
 void sync_block(Warp &w, const Instruction &, Lanes) { w.block->shared.sync_block(); }
 
 // bar.red result, barrier, predicate
@@ -56,6 +60,7 @@ void add_control_instructions(InstructionSet &set) {
   set.add("bra", "", nullptr, Flow::branch);
   set.add("bra.uni", "", nullptr, Flow::branch);
   set.add("ret", "", nullptr, Flow::exit);
+  set.add("trap", "", trap);
   set.add("bar.sync", "v", sync_block, Flow::block_sync);
   set.add("bar.red.or.pred", "r,v,v", reduce_block<false>, Flow::block_sync);
   set.add("bar.red.popc.u32", "r,v,v", reduce_block<true>, Flow::block_sync);
