@@ -9,7 +9,7 @@ import sys
 TESTED = {
     "sys": ("Python", "3.10", "3.13"),
     "torch": ("PyTorch", "2.5", "2.14"),
-    "numpy": ("NumPy", "1.26", "2.5"),
+    "numpy": ("NumPy", "1.26", "2.6"),
 }
 
 
