@@ -45,7 +45,7 @@ func (a *averager) BeginPass(step ringleader.Step, buckets, bucketSize int) offl
 		a.board = viewNumbers[int64](a.memory.Bytes)
 	}
 	clear(a.board[1:])
-	a.board[0]++
+	atomic.AddInt64(&a.board[0], 1) // whoever sees the new number sees the cleared buckets
 	a.step, a.bucketSize, a.inodes = step, bucketSize, map[*os.File]int64{}
 	// On the plain way the GPU has no memory for words. A host that updates needs the mean itself.
 	if s := a.source; s.hasLeftUsualWay() || s.hasFailedAt(step) || s.updates.isOver.Load() {

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"embed"
 	"fmt"
+	"io/fs"
 	"runtime"
 	"slices"
 	"strings"
@@ -18,16 +19,27 @@ import (
 //go:embed *.c *.h
 var source embed.FS
 
+// The source with editedHash differs from the source of version 0.9 only in a line that amd64 does
+// not compile, so amd64 keeps the released class. TestReleasedSource proves that.
+const (
+	releasedHash = "e057c8a0"
+	editedHash   = "f017a067"
+)
+
 func numericsClass() string {
-	return fmt.Sprintf("cpu/%s/%s/%s-%s", runtime.GOARCH, productClass(), C.GoString(C.cpu_compiler()), sourceHash())
+	hash := hashSource(source)
+	if hash == editedHash && runtime.GOARCH == "amd64" {
+		hash = releasedHash
+	}
+	return fmt.Sprintf("cpu/%s/%s/%s-%s", runtime.GOARCH, productClass(), C.GoString(C.cpu_compiler()), hash)
 }
 
-func sourceHash() string {
+func hashSource(files fs.FS) string {
 	h := sha256.New()
-	entries, err := source.ReadDir(".") // sorted by name
+	entries, err := fs.ReadDir(files, ".") // sorted by name
 	for _, e := range entries {
 		var text []byte
-		if text, err = source.ReadFile(e.Name()); err != nil {
+		if text, err = fs.ReadFile(files, e.Name()); err != nil {
 			break
 		}
 		fmt.Fprintf(h, "%s %d\n%s", e.Name(), len(text), text)
@@ -51,6 +63,9 @@ func limitISA(name string) (kernels int, err error) {
 	i := slices.Index(isaNames, name)
 	if i < 0 {
 		return 0, fmt.Errorf("isa is %q: want empty or one of %s", name, strings.Join(isaNames, ", "))
+	}
+	if runtime.GOARCH != "amd64" {
+		return 0, fmt.Errorf("isa is %q: want empty on %s, since only amd64 has a choice of instruction sets", name, runtime.GOARCH)
 	}
 	return min(best, kernelISA(name)), capProducts(i)
 }

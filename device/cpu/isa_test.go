@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -18,6 +19,9 @@ var isa = flag.String("isa", "", "instruction set that the devices of these test
 // TestCapped runs the suite in another process with the weakest instruction set, because the limit
 // applies to a whole process.
 func TestCapped(t *testing.T) {
+	if runtime.GOARCH != "amd64" {
+		t.Skip("only amd64 has a choice of instruction sets")
+	}
 	if *isa != "" {
 		t.Skip("this is the other process")
 	}

@@ -7,7 +7,10 @@ package cpu
 // #include "kernels.h"
 import "C"
 
-import "fmt"
+import (
+	"fmt"
+	"runtime"
+)
 
 // productClass names the instruction set and the library version, which decide the bits of matrix
 // products.
@@ -17,7 +20,23 @@ func productClass() string {
 	return fmt.Sprintf("%s/onednn-%d.%d.%d", effectiveISA(), major, minor, patch)
 }
 
-func effectiveISA() string { return nameISA(uint(C.cpu_effective_isa())) }
+func effectiveISA() string {
+	set := uint(C.cpu_effective_isa())
+	if runtime.GOARCH == "arm64" {
+		return nameArmISA(set)
+	}
+	return nameISA(set)
+}
+
+// nameArmISA is nameISA for arm64, where oneDNN gives its numbers other meanings. Its header does
+// not list them, and its versions number the widths of SVE differently.
+func nameArmISA(set uint) string {
+	const neon = 1
+	if set == neon {
+		return "neon"
+	}
+	return fmt.Sprintf("arm-%x", set)
+}
 
 // nameISA names an instruction set by oneDNN's number. A set that isaNames lacks is named by its
 // number, because each set may give other bits.

@@ -3,11 +3,15 @@
 package cpu
 
 import (
+	"runtime"
 	"strings"
 	"testing"
 )
 
 func TestCap(t *testing.T) {
+	if runtime.GOARCH != "amd64" {
+		t.Skip("only amd64 has a choice of instruction sets")
+	}
 	d := openKernels(t, -1)
 	if *isa != "" && (!strings.Contains(d.Class(), "/"+*isa+"/") || d.isa != kernelISA(*isa)) {
 		t.Errorf("class %s, kernels %d: want those of %s", d.Class(), d.isa, *isa)

@@ -87,7 +87,7 @@ INLINE void momentum_1(float *p, float *m, float g, const cpu_momentum_scalars *
 	default: ret name##_plain(__VA_ARGS__);                            \
 	}
 #else
-#define DISPATCH(l, ret, name, ...) (void)l; ret name##_plain(__VA_ARGS__)
+#define DISPATCH(l, ret, name, ...) (void)l; ret name##_plain(__VA_ARGS__);
 #endif
 
 uint64_t cpu_hash(cpu_lane *l, uintptr_t x, int64_t n, uint64_t first) { DISPATCH(l, return, hash, x, n, first) }

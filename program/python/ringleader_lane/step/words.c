@@ -225,3 +225,10 @@ void add_rows(sum *s, float *x, int64_t at, int64_t width, const int64_t *rows, 
 {
 	for (int64_t i = 0; i < count; i++) add_range(s, x + i * width, at + rows[i] * width, width, ADD);
 }
+
+// load_acquire copies n numbers that another process stores atomically. Afterwards, this thread also
+// sees what that process wrote before them. Plain loads guarantee that on x86-64, but not on arm64.
+void load_acquire(int64_t *to, const int64_t *from, int64_t n)
+{
+	for (int64_t i = 0; i < n; i++) to[i] = __atomic_load_n(&from[i], __ATOMIC_ACQUIRE);
+}

@@ -88,7 +88,16 @@ def load_library() -> ctypes.CDLL:
     library.add_range.argtypes = (pointer, pointer, count, count, ctypes.c_int)
     library.add_rows.argtypes = (pointer, pointer, count, count, pointer, count)
     library.add_range.restype = library.add_rows.restype = None
+    library.load_acquire.argtypes = (pointer, pointer, count)
+    library.load_acquire.restype = None
     return library
+
+
+def load_acquire(shared: Any) -> Any:
+    """Returns a copy of int64 by which the worker announces data, which may then be read."""
+    copy = numpy.empty_like(shared)
+    load_library().load_acquire(copy.ctypes.data, shared.ctypes.data, len(shared))
+    return copy
 
 
 class Words:

@@ -12,6 +12,7 @@ import torch
 
 from ..core.channel import SharedFile, map_memory
 from ..step.devicesum import list_runs
+from ..step.words import load_acquire, load_library
 from .devicesum import READ_ONLY, Pin, open_stream
 from .tensors import wrap_memory
 
@@ -23,6 +24,7 @@ class Uploads:
     """
 
     def __init__(self, words: torch.Tensor) -> None:
+        load_library()  # fail here, where the host can take over, and not in a gradient hook
         self.words, self.stream = words, open_stream(words.device)
         self.board_file = SharedFile()
         self.board: Any = numpy.zeros(1, numpy.int64)
@@ -57,12 +59,13 @@ class Uploads:
 
     def start_copies(self) -> None:
         """Starts to copy the buckets that were summed since the last call. It does not wait."""
-        if self.pass_number != self.board[0]:
-            self.pass_number = int(self.board[0])
-            self.is_started = numpy.zeros(len(self.board) - 1, bool)
+        board = load_acquire(self.board)
+        if self.pass_number != board[0]:
+            self.pass_number = int(board[0])
+            self.is_started = numpy.zeros(len(board) - 1, bool)
         with torch.cuda.stream(self.stream) if self.stream else nullcontext():
             for inode, (source, _) in self.sources.items():
-                for run in list_runs((self.board[1:] == inode) & ~self.is_started):
+                for run in list_runs((board[1:] == inode) & ~self.is_started):
                     lo, hi = run.start * self.bucket, min(run.stop * self.bucket, len(self.words))
                     self.words[lo:hi].copy_(source[lo:hi], non_blocking=True)
                     self.is_started[run] = True

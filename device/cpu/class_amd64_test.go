@@ -1,0 +1,50 @@
+package cpu
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestReleasedSource restores the source of version 0.9, as its hash confirms, and checks that the
+// compiler sees the same text in both.
+func TestReleasedSource(t *testing.T) {
+	if got := hashSource(source); got != editedHash {
+		t.Fatalf("the C source has the hash %s, want %s; if the numerics class is meant to change, remove editedHash and this test", got, editedHash)
+	}
+	released := t.TempDir()
+	if err := os.CopyFS(released, source); err != nil {
+		t.Fatal(err)
+	}
+	text, err := source.ReadFile("state.c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text = bytes.Replace(text, []byte("(__VA_ARGS__);\n#endif"), []byte("(__VA_ARGS__)\n#endif"), 1)
+	if err := os.WriteFile(filepath.Join(released, "state.c"), text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := hashSource(os.DirFS(released)); got != releasedHash {
+		t.Fatalf("the restored source has the hash %s, want %s", got, releasedHash)
+	}
+	if !bytes.Equal(preprocessState(t, "."), preprocessState(t, released)) {
+		t.Error("the edit of state.c changes what amd64 compiles")
+	}
+	if class := numericsClass(); !strings.HasSuffix(class, "-"+releasedHash) {
+		t.Errorf("class %s, want the hash %s", class, releasedHash)
+	}
+}
+
+func preprocessState(t *testing.T, dir string) []byte {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "gcc", "-std=c11", "-O3", "-E", "state.c")
+	cmd.Dir = dir
+	text, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
