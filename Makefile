@@ -94,7 +94,7 @@ test-numpy: deps ## the part of test that tests the Python code without PyTorch 
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q
 
 # .ci/suites lists the parts, and the nightly workflow also has the others.
-OTHER_SUITES := test-versions test-libraries test-examples test-spark test-airflow test-cublaslt test-deploy test-kubernetes
+OTHER_SUITES := test-versions test-libraries test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
 
 .PHONY: test-all
 test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
@@ -276,8 +276,9 @@ cuda: deps cuda-kernels ## compile bin/ringleader-cuda, for CPUs and GPUs; no GP
 # Built without DuckDB and oneDNN, so that it runs on any Linux with a driver.
 .PHONY: gpu-check
 gpu-check: build cuda-kernels ## write bin/gpu-check.tar.gz, which tests a machine with a GPU and compares it with PyTorch (docs/guides/cluster/cuda.md)
-	$(cuda-env) && go build -tags cuda,lean -ldflags '$(BIND) -s -w -X main.version=$(VERSION)' -o $(CUDA)/gpu-check/ringleader ./cmd/ringleader && \
-		go test -c -vet=off -tags cuda,lean -ldflags '-s -w' -o $(CUDA)/gpu-check/conformance ./device/cuda && \
+	toolchain=$$(scripts/toolchain/portable.sh) && $(cuda-env) && \
+		scripts/toolchain/go.sh "$$toolchain" build -tags cuda,lean -ldflags '$(BIND) -s -w -X main.version=$(VERSION)' -o $(CUDA)/gpu-check/ringleader ./cmd/ringleader && \
+		scripts/toolchain/go.sh "$$toolchain" test -c -vet=off -tags cuda,lean -ldflags '-s -w' -o $(CUDA)/gpu-check/conformance ./device/cuda && \
 		scripts/gpu-archive.sh $(BIN) $(CUDA)/gpu-check bin/gpu-check.tar.gz
 
 .PHONY: emulation
@@ -336,13 +337,35 @@ test-spark: build ## import the shipped data with Spark, and compare the digest;
 test-airflow: build ## run the DAG in examples/schedulers with Airflow, through a failure and a retry; needs 300 MB
 	scripts/test-airflow.sh $(BIN)
 
+# $(call build-with,TOOLCHAIN,BINARY) compiles for CPUs and GPUs with a toolchain of scripts/toolchain.
+build-with = scripts/toolchain/go.sh "$(1)" build -tags cuda -ldflags '$(BIND) -w -X main.version=$(VERSION)' -o $(2) ./cmd/ringleader
+
 .PHONY: package
-package: cuda ## write a wheel, a tarball and a .deb to bin/, for CPUs and GPUs of systems that are no older than this machine's
+ifeq ($(GOARCH)-$(shell uname -m),arm64-x86_64)
+package: cross-arm64
+	mkdir -p bin/arm64
+	toolchain=$$(scripts/toolchain/arm64.sh) && scripts/package.sh bin/ringleader-arm64 $(VERSION) bin/arm64 "$$toolchain" && \
+		scripts/wheel.sh bin/ringleader-arm64 bin/arm64 "$$toolchain"
+else
+package: cuda wheel ## write a wheel for glibc 2.28, and a tarball and a .deb for this system, to bin/ (GOARCH=arm64: a wheel and a tarball to bin/arm64)
 	scripts/package.sh $(CUDA_BIN) $(VERSION) bin
-	scripts/wheel.sh $(CUDA_BIN) bin
+endif
+
+.PHONY: wheel
+wheel: deps cuda-kernels ## write only the wheel; the first run installs its toolchain with micromamba
+	toolchain=$$(scripts/toolchain/portable.sh) && $(cuda-env) && $(call build-with,$$toolchain,bin/ringleader-wheel) && \
+		scripts/wheel.sh bin/ringleader-wheel bin "$$toolchain"
+
+.PHONY: cross-arm64
+cross-arm64: cuda-kernels
+	toolchain=$$(scripts/toolchain/arm64.sh) && $(call build-with,$$toolchain,bin/ringleader-arm64)
+
+.PHONY: test-arm64
+test-arm64: build cross-arm64 ## test the build for arm64 under qemu-user; needs an x86-64 Debian
+	scripts/test-arm64.sh $(BIN) bin/ringleader-arm64
 
 .PHONY: test-deploy
-test-deploy: build cuda emulation ## test deploy/ with Helm, systemd, Podman and Slurm, the Debian package and the wheel; needs root on Debian; some minutes
+test-deploy: build cuda wheel emulation ## test deploy/ with Helm, systemd, Podman and Slurm, the Debian package and the wheel; needs root on Debian; some minutes
 	scripts/deploy/test.sh
 
 .PHONY: test-kubernetes

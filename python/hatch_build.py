@@ -36,11 +36,13 @@ class BinaryHook(BuildHookInterface):
         if version == "editable":
             return  # the package finds bin/ringleader of the clone
         binary = Path(self.folder.name, "ringleader")
-        strip = ["strip", "--strip-unneeded", "-o", str(binary), built or "bin/ringleader"]
+        tool = os.environ.get("RINGLEADER_WHEEL_STRIP", "strip")
+        strip = [tool, "--strip-unneeded", "-o", str(binary), built or "bin/ringleader"]
         subprocess.run(strip, cwd=ROOT, check=True)
         build_data["force_include"][str(binary)] = "ringleader/bin/ringleader"
         build_data["pure_python"] = False
-        build_data["tag"] = "py3-none-" + re.sub(r"[-.]", "_", sysconfig.get_platform())
+        platform = os.environ.get("RINGLEADER_WHEEL_PLATFORM", sysconfig.get_platform())
+        build_data["tag"] = "py3-none-" + re.sub(r"[-.]", "_", platform)
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         self.folder.cleanup()

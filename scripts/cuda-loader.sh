@@ -13,7 +13,7 @@ lock "$directory"
 [ ! -e "$directory/libcuda.a" ] || exit 0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-compile() { gcc -O2 -Wall -Werror -Wno-deprecated-declarations -Iinclude -Iloader -I"$toolkit/include" "$@"; }
+compile() { ${CC:-gcc} -O2 -Wall -Werror -Wno-deprecated-declarations -Iinclude -Iloader -I"$toolkit/include" "$@"; }
 
 # gcc lists the prototypes with the names that the driver exports, such as
 #   /* cuda.h:1:NC */ extern CUresult cuMemAlloc_v2 (CUdeviceptr *, size_t);
@@ -31,7 +31,7 @@ echo '#include <cuda.h>' | compile -xc -fsyntax-only -aux-info "$work/prototypes
     }'
 } >"$work/loader.c"
 compile -fPIC -fvisibility=hidden -fstack-protector-strong -c "$work/loader.c" -o "$work/loader.o"
-ar rcsD "$work/libcuda.a" "$work/loader.o"
+"$(${CC:-gcc} -print-prog-name=ar)" rcsD "$work/libcuda.a" "$work/loader.o"
 install -D -m 644 include/* -t "$directory"
 install -m 644 "$work/libcuda.a" "$directory/libcuda.a.$$"
 mv "$directory/libcuda.a.$$" "$directory/libcuda.a"

@@ -3,9 +3,13 @@
 #
 #   oneDNN     headers and library, for matrix products on the CPU
 #   libstdc++  for DuckDB, which is written in C++
+#
+#   deps.sh [PROGRAM=PACKAGE]...       also installs the package of each program that is missing
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lock.sh
+
+programs=("$@")
 
 die() { echo "deps: $*" >&2; exit 1; }
 
@@ -24,6 +28,10 @@ has_cxx() { echo 'int main(void) { return 0; }' | links -lstdc++; }
 missing_packages() {
   has_onednn || echo libdnnl-dev
   has_cxx || echo g++
+  local program
+  for program in "${programs[@]}"; do
+    command -v "${program%=*}" >/dev/null || echo "${program#*=}"
+  done
 }
 
 as_root() {
@@ -45,7 +53,8 @@ main() {
   [ -n "$packages" ] || return 0
   packages=$(echo $packages) # on one line
   command -v apt-get >/dev/null ||
-    die "missing: $packages (Debian's names; elsewhere: oneDNN's development files, e.g. onednn-devel, and a C++ compiler)"
+    die "there is no apt-get to install $packages (Debian's names). Install oneDNN's development files and a C++ compiler," \
+      "as with 'dnf install onednn-devel gcc-c++' on Fedora, or use the wheel: see docs/guides/cluster/install.md"
 
   echo "deps: installing $packages with apt-get" >&2
   # A new machine or container has no package list, and an old list may name packages that no longer

@@ -24,6 +24,7 @@ jobs:
           - make test-spark
           - make test-airflow
           - make test-cublaslt
+          - make test-arm64
           - make test-deploy
           - make test-kubernetes
     steps:

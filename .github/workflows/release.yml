@@ -20,6 +20,7 @@ jobs:
       - uses: ./.github/actions/setup
       - run: .ci/run all
       - run: make package
+      - run: make package GOARCH=arm64 && mv bin/arm64/* bin
       - uses: actions/upload-artifact@v4
         with:
           name: packages

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the files of deploy/ with the programs that read them. Runs as root on Debian 12 or a like system.
 #
-#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [tarball] [wheel] [prometheus]       default: all of them
+#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [tarball] [wheel] [portable] [upgrade] [prometheus]       default: all of them
 #   scripts/deploy/test.sh pool       only the part of "slurm" that tests pool.sh; needs only "make build"
 #
 # Packages come from apt, PyPI and npm. They are installed on a copy of this machine's files. Downloads and images stay in .cache/deploy.
@@ -10,7 +10,7 @@ cd "$(dirname "$0")/../.."
 mkdir -p .cache/deploy
 cache=$(realpath .cache/deploy)
 here=$PWD/scripts/deploy
-program=bin/ringleader-cuda # of all packages
+program=bin/ringleader-cuda # of all packages but the wheel
 [ -n "${RINGLEADER_COPY:-}" ] || exec "$here/copy.sh" /dev /sys "$(realpath .cache)" "$(go env GOMODCACHE)" "$(go env GOCACHE)" -- "$here/test.sh" "$@"
 mkdir -p "$cache/containers" /var/lib/containers
 mount --bind "$cache/containers" /var/lib/containers
@@ -292,7 +292,8 @@ test_wheel() {
   local root=$cache/wheel wheel want
   rm -rf "$root" && mkdir -p "$root/wheels"
   tar -xf "$(debian python3-venv)" -C "$root"
-  wheel=$(scripts/wheel.sh $program "$root/wheels")
+  wheel=$(scripts/wheel.sh bin/ringleader-wheel "$root/wheels" "$(scripts/toolchain/portable.sh)")
+  cmp "$wheel" bin/ringleader-*.whl || die "two wheels of one program differ"
   add_gpu "$root/gpu"
   python3 -m pip download --quiet --only-binary :all: --python-version 3.11 --constraint scripts/python-requirements.txt --dest "$root/wheels" numpy safetensors
   cp examples/programs/regression.{py,yaml} "$root/wheels/"
@@ -321,6 +322,23 @@ SH
   rm -rf "$root"
 }
 
+test_portable() {
+  need ip iproute2
+  "$here/old-glibc.sh" bin/ringleader-*.whl
+  "$here/toolchain.sh"
+}
+
+# test_upgrade moves a cluster with running jobs from the last release to the wheel.
+test_upgrade() {
+  local site=$cache/upgrade released torch
+  released=${RINGLEADER_RELEASED:-$(scripts/released-build.sh)}
+  torch=$(scripts/program-python.sh)
+  rm -rf "$site"
+  python3 -m pip install --quiet --no-deps --target "$site" bin/ringleader-*.whl
+  RINGLEADER_RELEASED=$released RINGLEADER_TORCH=$torch RINGLEADER_WHEEL=$site/ringleader/bin/ringleader \
+    go test -vet=off -count=1 -timeout 30m -v -run TestWheelUpgrade ./e2e/releases
+}
+
 # in_root ROOT COMMAND: runs a shell command in a file system of its own, with /proc and /dev.
 in_root() {
   unshare --mount --pid --fork --kill-child bash -c 'mount --rbind /dev "$1/dev" && mount -t proc proc "$1/proc" && exec chroot "$1" sh -c "$2"' - "$1" "$2"
@@ -332,9 +350,9 @@ offline_in_root() {
 }
 
 parts=("$@")
-[ $# -gt 0 ] || parts=(chart units image compose slurm deb tarball wheel prometheus)
+[ $# -gt 0 ] || parts=(chart units image compose slurm deb tarball wheel portable upgrade prometheus)
 for part in "${parts[@]}"; do
-  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, pool, deb, tarball, wheel, prometheus"
+  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, pool, deb, tarball, wheel, portable, upgrade, prometheus"
   say "$part (after $SECONDS s)"
   "test_$part"
 done

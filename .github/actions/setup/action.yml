@@ -1,4 +1,4 @@
-# All jobs run as root in a Debian 12 container. Its glibc decides where the packages run, and its
+# All jobs run as root in a Debian 12 container. Its glibc decides where the .deb runs, and its
 # compiler and oneDNN decide the numerics class. It is privileged because tests mount file systems
 # and create network namespaces.
 name: Set up
@@ -29,4 +29,4 @@ runs:
       id: cache
       with:
         path: /var/cache/ringleader-ci
-        key: tools-${{ hashFiles('go.sum', 'tools/go.sum', 'scripts/*.txt', 'scripts/*.sh') }}
+        key: tools-${{ hashFiles('go.sum', 'tools/go.sum', 'scripts/*.txt', 'scripts/*.sh', 'scripts/toolchain/*') }}
