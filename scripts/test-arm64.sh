@@ -2,7 +2,7 @@
 # Tests the build for arm64 under qemu-user. qemu keeps this machine's order of memory accesses, so
 # it cannot show a missing barrier.
 #
-#   test-arm64.sh NATIVE ARM64 [fusion] [jobs] [units]       the two binaries; default: all parts
+#   test-arm64.sh NATIVE ARM64 [fusion] [jobs] [program] [units]       the two binaries; default: all parts
 #
 # Workers are processes of their own, so the kernel must know qemu. The script registers it only in
 # a user namespace, which needs Linux 6.7.
@@ -20,14 +20,18 @@ die() { echo "test-arm64.sh: $*" >&2; exit 1; }
 emulate() {
   local root=$toolchain/root libraries=$toolchain/root/usr/lib/aarch64-linux-gnu
   # Programs get only some variables of their worker, so the settings are qemu's arguments.
-  printf '#!/bin/sh\nexec %q -cpu neoverse-n1 -L %q -E %q "$@"\n' "$(command -v qemu-aarch64)" "$root" \
-    "LD_LIBRARY_PATH=$libraries/blas:$libraries/lapack" >"$work/qemu"
+  cat >"$work/qemu" <<SH
+#!/bin/sh
+file=\$1 name=\$2
+shift 2
+exec $(command -v qemu-aarch64) -cpu neoverse-n1 -L "$root" -E "LD_LIBRARY_PATH=$libraries/blas:$libraries/lapack" -0 "\$name" "\$file" "\$@"
+SH
   chmod +x "$work/qemu"
-  # An ELF file has its machine at byte 18.
+  # An ELF file has its machine at byte 18. With the flag P, a process keeps its name.
   # shellcheck disable=SC2016 # for the inner shell
   unshare --map-root-user --mount bash -ec '
     mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
-    echo ":arm64:M:18:\xb7\x00::$0:" >/proc/sys/fs/binfmt_misc/register
+    echo ":arm64:M:18:\xb7\x00::$0:P" >/proc/sys/fs/binfmt_misc/register
     exec "$@"' "$work/qemu" "$@"
 }
 
@@ -76,6 +80,9 @@ test_jobs() {
   ledger=$("$native" checkpoint show --json "$work/native" | grep -E '"(ledger|users|tokens)"')
   [ "$("$native" checkpoint show --json "$work/pinnerformer-one" | grep -E '"(ledger|users|tokens)"')" = "$ledger" ] ||
     die "amd64 trains on other examples than arm64"
+}
+
+test_program() {
   check_job program examples/programs/regression.yaml --set what.epochs=0 --set "how.python=$toolchain/root/usr/bin/python3"
 }
 
@@ -86,9 +93,9 @@ test_units() {
   "${run[@]}" -run 'TestOpen|TestDevice/^(MatMul|BFloat16Rounding|Fixed|Blocks|SumWords|AddWords|SquaredNorm|Hash|AdamW|Momentum|NaN)$' ./device/cpu
 }
 
-[ $# -gt 0 ] || set -- fusion jobs units
+[ $# -gt 0 ] || set -- fusion jobs program units
 for part; do
-  declare -F "test_$part" >/dev/null || die "part $part: allowed: fusion, jobs, units"
+  declare -F "test_$part" >/dev/null || die "part $part: allowed: fusion, jobs, program, units"
   "test_$part"
 done
 echo "test-arm64.sh: passed: $*"
