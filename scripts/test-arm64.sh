@@ -56,7 +56,7 @@ test_fusion() {
 # check_job NAME ARGUMENT... trains a job on one worker, on two, and through a kill.
 check_job() {
   local run=$work/$1 digest other
-  local train=(emulate "$arm" local "${@:2}" --lanes 1 --set what.steps=8 --set=how.deadlines.{hang,assemble}=5m)
+  local train=(emulate "$arm" local "${@:2}" --lanes 1 --set what.steps=8 --set how.deadlines.hang=5m --set how.deadlines.assemble=5m)
   "${train[@]}" --dir "$run-one" --workers 1
   "${train[@]}" --dir "$run-two" --workers 2
   "${train[@]}" --dir "$run-killed" --workers 2 --fault kill:worker:1@3

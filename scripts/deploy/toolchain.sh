@@ -3,7 +3,7 @@
 set -euo pipefail
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-cp -r "$(dirname "$0")/.." "$work/scripts"
+cp -R "$(dirname "$0")/.." "$work/scripts"
 cd "$work"
 die() { echo "toolchain.sh: $*: $(cat log)" >&2; exit 1; }
 

@@ -28,7 +28,7 @@ install_arm64() {
   for package in "$1"/archives/*.deb; do dpkg-deb --extract "$package" "$root"; done
   ln -s "$(command -v aarch64-linux-gnu-gcc)" "$toolchain/gcc"
   ln -s ../bundle "$toolchain/onednn/lib"
-  cp -r "$root/usr/include/oneapi" "$toolchain/onednn/include"
+  cp -R "$root/usr/include/oneapi" "$toolchain/onednn/include"
   cp -P "$root"/usr/lib/aarch64-linux-gnu/lib{dnnl,gomp}.so* "$toolchain/bundle"
   for package in "${bundled[@]}"; do
     cp "$root/usr/share/doc/$package/copyright" "$toolchain/licences/$package.txt"

@@ -26,7 +26,7 @@ install_onednn() {
     -d "$1" -r scripts/toolchain/portable-requirements.txt
   for wheel in "$1"/*.whl; do python3 -m zipfile -e "$wheel" "$1/files"; done
   mkdir "$toolchain/onednn"
-  cp -r "$1"/files/*.data/data/* "$toolchain/onednn"
+  cp -R "$1"/files/*.data/data/* "$toolchain/onednn"
 }
 
 # oneDNN needs a shared C++ runtime. auditwheel copies that library only if it has another name.
