@@ -1,0 +1,209 @@
+package runmodel
+
+import (
+	"cmp"
+	"slices"
+)
+
+// run is what a user knows about one training in the store.
+type run struct {
+	first  Command // that began it
+	inputs Inputs  // at that time
+	after  int     // how many runs had stored a checkpoint by then
+
+	checkpoints []string // that it has written, and that still exist
+	completion  string   // the checkpoint of its very last step, once a command has reported it
+	lastWriter  string   // the name of the command that wrote its highest step
+	ends        []int    // the steps at which its commands have succeeded
+
+	hasStored   bool
+	isAnonymous bool // only 0.8 has trained it, which does not record where a run began
+	isMixed     bool // its labels have changed on the way, so no undisturbed run compares with it
+	mayLackBest bool // a part of it did not keep the best checkpoint, or could not read it
+}
+
+// highest returns the highest step of a run, or 0 if the run is nil or has no checkpoint.
+func (r *run) highest() (step int) {
+	if r == nil {
+		return 0
+	}
+	for _, c := range r.checkpoints {
+		step = max(step, stepOf(c))
+	}
+	return step
+}
+
+func (r *run) isComplete() bool { return slices.Contains(r.checkpoints, r.completion) }
+
+// mayHaveOtherSource reports whether the run began with another state than its source has now.
+// Version 0.8 did not record the source of a fork.
+func (r *run) mayHaveOtherSource(now Inputs) bool {
+	return now.Source != r.inputs.Source || r.first.Release == Release08 && r.first.Start == Fork
+}
+
+// name is a directory, or a key that the cluster knows.
+type name struct {
+	command Command // the last one
+	source  int     // the version of the source that its job has
+	runs    []*run  // that it has trained, the latest last
+	final   string  // that its last command has reported
+}
+
+// promise is a checkpoint that must stay.
+type promise struct {
+	checkpoint string
+	run        *run
+	name       string
+}
+
+type model struct {
+	world    World
+	kind     Kind
+	inputs   Inputs         // without the source
+	sources  map[string]int // their versions; negative: deleted
+	names    map[string]*name
+	runs     []*run // in the order in which they began
+	promises []promise
+	stored   []string // the checkpoints in the store, in the order in which they appeared
+}
+
+// listRuns returns the runs that have a checkpoint, the latest first.
+func (m *model) listRuns() (runs []*run) {
+	for _, r := range slices.Backward(m.runs) {
+		if len(r.checkpoints) > 0 {
+			runs = append(runs, r)
+		}
+	}
+	return runs
+}
+
+// findRun returns the latest run that has a checkpoint and matches, or nil.
+func (m *model) findRun(matches func(*run) bool) *run {
+	for _, r := range m.listRuns() {
+		if matches(r) {
+			return r
+		}
+	}
+	return nil
+}
+
+// findHighest returns the latest of the runs with the highest step, or nil.
+func (m *model) findHighest() (highest *run) {
+	for _, r := range m.listRuns() {
+		if r.highest() > highest.highest() {
+			highest = r
+		}
+	}
+	return highest
+}
+
+// expectation says where a command must start.
+type expectation struct {
+	run        *run // nil: a new one
+	fromOrigin bool // it trains the first steps of run again
+	isExplicit bool // the user has named the run, whose earlier results may then go
+	isRefused  bool
+}
+
+// expect applies the manual's table to a command.
+func (m *model) expect(c Command, now Inputs) expectation {
+	if m.findRun(func(r *run) bool { return r.first.Longer != c.Longer }) != nil {
+		return expectation{isRefused: true}
+	}
+	e := m.expectRun(c, now)
+	if now.Source == 0 && c.Source != "" && (e.run == nil || e.fromOrigin) {
+		e.isRefused = true
+	}
+	// --start-from is part of the job, and a directory has one job.
+	if n := m.names[c.Name]; n != nil && c.Start == StartFrom {
+		source := now.Source
+		if e.run != nil {
+			source = e.run.inputs.Source
+		}
+		e.isRefused = e.isRefused || source != n.source
+	}
+	return e
+}
+
+func (m *model) expectRun(c Command, now Inputs) expectation {
+	if c.FromScratch {
+		return expectation{}
+	}
+	isPast := func(r *run) bool { return c.StopAt > 0 && r.highest() > c.StopAt }
+	resume := func(r *run) expectation {
+		return expectation{run: r, isExplicit: true, isRefused: isPast(r) || r.inputs.Examples != now.Examples}
+	}
+	givenUp := 0 // the directory has given up the runs that it found in the store
+	if n := m.names[c.Name]; n != nil {
+		own := n.runs[len(n.runs)-1]
+		if len(own.checkpoints) > 0 {
+			return resume(own)
+		}
+		givenUp = own.after
+	}
+	if c.Start == OwnStore {
+		highest := m.findHighest()
+		if highest == nil {
+			return expectation{}
+		}
+		return resume(m.findRun(func(r *run) bool { return r == highest || r.isComplete() }))
+	}
+
+	hasOrigin := func(r *run) bool {
+		return r.after >= givenUp && r.first.Start == c.Start && r.first.Source == c.Source && (!r.isAnonymous || c.Start == StartFrom)
+	}
+	isSameJob := func(r *run) bool { return hasOrigin(r) && r.inputs.Examples == now.Examples }
+	isStale := func(r *run) bool {
+		return hasOrigin(r) && r.isComplete() && now.Source != 0 && r.mayHaveOtherSource(now)
+	}
+	ofKey := m.findRun(func(r *run) bool { return isSameJob(r) && IsKey(c.Name) && r.lastWriter == c.Name })
+	r := cmp.Or(ofKey, m.findRun(func(r *run) bool { return isSameJob(r) || isStale(r) }))
+	if r == nil {
+		return expectation{}
+	}
+	hasEnded := r.isComplete() || m.hasEndedAt(r, c.lastStep())
+	hasOtherSource := r.mayHaveOtherSource(now)
+	switch {
+	case r != ofKey && hasEnded && m.kind != BuiltIn:
+		return expectation{}
+	case r != ofKey && hasEnded && hasOtherSource && now.Source != 0:
+		return expectation{}
+	case isPast(r) && (hasOtherSource || r.isComplete() && m.kind != BuiltIn):
+		return expectation{}
+	}
+	return expectation{run: r, fromOrigin: isPast(r)}
+}
+
+func (c Command) lastStep() int {
+	if c.Longer {
+		return cmp.Or(c.StopAt, MoreSteps)
+	}
+	return cmp.Or(c.StopAt, Steps)
+}
+
+// hasEndedAt reports whether a command has succeeded at a step, which is the run's highest.
+func (m *model) hasEndedAt(r *run, step int) bool {
+	return r.highest() == step && slices.Contains(r.ends, step)
+}
+
+// beginRun returns the run that a command begins. Attempts from the same state are one run if
+// nothing was stored between their beginnings.
+func (m *model) beginRun(c Command, now Inputs) *run {
+	if c.Start == OwnStore {
+		c.Start = Plain
+	}
+	next := run{first: c, inputs: now, isAnonymous: c.Release == Release08}
+	for _, r := range m.runs {
+		if r.hasStored {
+			next.after++
+		}
+	}
+	for _, r := range m.runs {
+		if r.after == next.after && r.first.Start == c.Start && r.first.Longer == c.Longer && r.inputs.Source == now.Source {
+			*r = next
+			return r
+		}
+	}
+	m.runs = append(m.runs, &next)
+	return &next
+}
