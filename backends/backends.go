@@ -18,6 +18,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/program"
 )
 
@@ -46,6 +48,9 @@ type Opener struct {
 	// what.start, whose source may be gone.
 	Resumed string
 	Forks   bool // the job may differ from Resumed
+	// OwnStore is the store of the job that resumes, if any. As a name, it means the run with the
+	// highest step even if an earlier run has completed.
+	OwnStore string
 	// Impatient: an opening does not wait for data that is away, since a worker may reach it.
 	Impatient bool
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
@@ -60,6 +65,10 @@ type Opener struct {
 	Relayed checkpoints.Store
 	// MoreRelayed has further stores like Relayed.
 	MoreRelayed []checkpoints.Store
+
+	follower *follower // see Following
+	// pinModel replaces the part of PinData that opens the program or the data set. Tests set it.
+	pinModel func(context.Context, *job.Spec) (model.Trainable, error)
 }
 
 // OpenStore opens the store at a path, at file:///PATH or at s3://BUCKET/PREFIX.

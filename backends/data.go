@@ -158,7 +158,9 @@ func (m notedModel) Notes() []string { return append(slices.Clip(m.former), m.Tr
 // in the job, and returns the job's model.
 func (o Opener) PinData(ctx context.Context, spec *job.Spec) (model.Trainable, error) {
 	pin := o.pinDataSet
-	if spec.What.HasProgram() {
+	if o.pinModel != nil {
+		pin = o.pinModel
+	} else if spec.What.HasProgram() {
 		pin = o.pinProgram
 	}
 	m, err := pin(ctx, spec)

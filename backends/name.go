@@ -2,26 +2,22 @@ package backends
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// This file decides which checkpoint a name means. OpenRun finds the store, ListRun ranks its
-// checkpoints, and readNamed takes the first one that is intact. Retention and deletion use none of
+// This file decides which checkpoint a name means. OpenRun finds the store, chooseRun the run in
+// it, and readNamed takes the first one that is intact. Retention and deletion use none of
 // them, so they never touch a renamed copy or follow a link.
 
 // maxLinks bounds a chain of symbolic links, as the kernel does.
@@ -94,7 +90,10 @@ func hasRunStore(dir string) bool {
 // storeOfRun finds the store of a local directory: the directory itself, its folder RunStore, or
 // the how.store of the job in RunJob.
 func storeOfRun(runURL, dir string) (string, error) {
-	if hasRunStore(dir) {
+	// After a change of how.store, the folder still has the checkpoints from before.
+	trained := readTrained(dir)
+	hasMoved := trained != nil && trained[0].Outside && trained[0].Result != ""
+	if hasRunStore(dir) && !hasMoved {
 		return filepath.Join(dir, RunStore), nil
 	}
 	if _, err := os.Stat(dir); err != nil {
@@ -115,82 +114,6 @@ func storeOfRun(runURL, dir string) (string, error) {
 		return "", exitcode.With(exitcode.Input, fmt.Errorf("run %s: its %s: %w", runURL, RunJob, err))
 	}
 	return spec.How.Store, nil
-}
-
-// ListRun returns the checkpoints that a result of OpenRun stands for, newest first. A store stands
-// for its direct children. Only if none of them is complete does it stand for the checkpoints below
-// it, with a warning. warn may be nil.
-func ListRun(ctx context.Context, store checkpoints.Store, dir string, warn io.Writer) ([]checkpoints.Found, error) {
-	if dir != "" {
-		return []checkpoints.Found{{Dir: dir, Committed: true}}, nil
-	}
-	warn = cmp.Or(warn, io.Discard)
-	all, err := checkpoints.List(ctx, store, "")
-	own := slices.DeleteFunc(slices.Clone(all), isNested)
-	if slices.ContainsFunc(own, isCommitted) {
-		if err = preferLaterRun(ctx, store, own, warn); err == nil && warn != io.Discard {
-			warnOfShorterRun(ctx, store, own, warn)
-		}
-		return own, err
-	}
-	if !errors.Is(err, checkpoints.ErrUnavailable) {
-		if _, err := store.Stat(ctx, checkpoints.ManifestName); err == nil {
-			return []checkpoints.Found{{Committed: true}}, nil
-		}
-	}
-	if i := slices.IndexFunc(all, isCommitted); i >= 0 {
-		fmt.Fprintf(warn, "ringleader: warning: %s has no checkpoint of its own, so it stands for those below it; the newest is %s\n",
-			printable.Escape(store.URL()), printable.Escape(all[i].Dir))
-	}
-	return all, err
-}
-
-func isNested(f checkpoints.Found) bool    { return path.Base(f.Dir) != f.Dir }
-func isCommitted(f checkpoints.Found) bool { return f.Committed }
-
-// preferLaterRun sorts the checkpoints of the highest step by their runs, if there are several.
-func preferLaterRun(ctx context.Context, store checkpoints.Store, found []checkpoints.Found, warn io.Writer) error {
-	tied := found[slices.IndexFunc(found, isCommitted):]
-	if end := slices.IndexFunc(tied, func(f checkpoints.Found) bool { return f.Step != tied[0].Step }); end > 0 {
-		tied = tied[:end]
-	}
-	if !slices.ContainsFunc(tied[1:], isCommitted) {
-		return nil
-	}
-	runs := map[string]int{}
-	for _, f := range tied {
-		origin, err := checkpoints.ReadOrigin(ctx, store, f.Dir)
-		if err != nil && !checkpoints.IsDamage(err) {
-			return err
-		} else if f.Committed {
-			runs[f.Dir] = origin.RunNumber()
-		}
-	}
-	slices.SortStableFunc(tied, func(a, b checkpoints.Found) int { return cmp.Compare(runs[b.Dir], runs[a.Dir]) })
-	fmt.Fprintf(warn, "ringleader: warning: %s has checkpoints of several runs at step %d, and stands for %s\n",
-		printable.Escape(store.URL()), tied[0].Step, tied[0].Dir)
-	return nil
-}
-
-// warnOfShorterRun warns if the checkpoint that was written last belongs to a later run than the
-// one with the highest step. It is silent if the store fails, which the caller's next read reports.
-func warnOfShorterRun(ctx context.Context, store checkpoints.Store, found []checkpoints.Found, warn io.Writer) {
-	objects, _ := store.List(ctx, "")
-	var last checkpoints.Info
-	for _, o := range objects {
-		if dir, file, _ := strings.Cut(o.Name, "/"); file == checkpoints.OriginName && checkpoints.IsDir(dir) && o.Modified.After(last.Modified) {
-			last = o
-		}
-	}
-	highest, latest := found[slices.IndexFunc(found, isCommitted)].Dir, path.Dir(last.Name)
-	if last.Name == "" || latest == highest {
-		return
-	}
-	chosen, err := checkpoints.ReadOrigin(ctx, store, highest)
-	if other, _ := checkpoints.ReadOrigin(ctx, store, latest); err == nil && other.RunNumber() > chosen.RunNumber() {
-		fmt.Fprintf(warn, "ringleader: warning: %s stands for its highest step, %s, which is of an earlier run; the latest run has %s\n",
-			printable.Escape(store.URL()), highest, latest)
-	}
 }
 
 // readNamed returns the first checkpoint of a name that read does not find damaged.
@@ -214,15 +137,21 @@ func (o Opener) readNamed(
 		return c, nil
 	}
 	var skipped []error
-	found, err := ListRun(ctx, store, "", warn)
+	run, err := o.chooseRun(ctx, store, "", runURL, warn)
 	if err == nil {
-		skipped, err = checkpoints.ReadFirst(found, readDir)
+		err = run.doubt
+	}
+	if err == nil {
+		skipped, err = checkpoints.ReadFirst(run.Checkpoints, readDir)
 	}
 	for _, s := range skipped {
 		fmt.Fprintf(warn, "ringleader: skipped checkpoint: %v\n", s)
 	}
 	if err != nil {
 		return nil, WithStoreCode(fmt.Errorf("run %s: %w", runURL, err))
+	}
+	if run.run != nil {
+		c.run = run.run.Origin
 	}
 	return c, nil
 }
@@ -237,7 +166,7 @@ func (o Opener) PeekCheckpoint(ctx context.Context, runURL string) (*Checkpoint,
 	})
 }
 
-// ReadOrigin returns the origin of a checkpoint, or nil if it is missing or damaged.
+// ReadOrigin returns the origin of a checkpoint, or nil if it is missing or cannot be read.
 func (o Opener) ReadOrigin(ctx context.Context, checkpointURL string) (*checkpoints.Origin, error) {
 	store, dir, err := o.OpenRun(ctx, checkpointURL)
 	if err != nil {
@@ -245,7 +174,7 @@ func (o Opener) ReadOrigin(ctx context.Context, checkpointURL string) (*checkpoi
 	}
 	defer store.Close()
 	origin, err := checkpoints.ReadOrigin(ctx, store, dir)
-	if checkpoints.IsDamage(err) {
+	if checkpoints.IsDamage(err) || errors.Is(err, checkpoints.ErrDenied) {
 		return nil, nil
 	}
 	return origin, WithStoreCode(err)

@@ -52,13 +52,13 @@ func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringlead
 	}
 	for _, f := range found {
 		m, _, err := checkpoints.ReadManifest(ctx, store, f.Dir)
-		if checkpoints.IsDamage(err) {
-			continue // unfinished or damaged: an older checkpoint decides
+		if checkpoints.IsDamage(err) || errors.Is(err, checkpoints.ErrDenied) {
+			continue // unfinished, damaged or archived: an older checkpoint decides
 		} else if err != nil {
 			return WithStoreCode(err)
 		}
 		c := &Checkpoint{Manifest: m, storeURL: storeURL, dir: f.Dir}
-		if m.Job != digest {
+		if m.Job != digest && !o.differsOnlyInStart(ctx, what, c) {
 			changed := ""
 			if what != nil {
 				changed = o.describeDifference(ctx, *what, c)
@@ -94,4 +94,15 @@ func (o Opener) CheckRemoteStore(ctx context.Context, spec job.Spec, warn io.Wri
 func refuseOwner(dir, owner string) error {
 	return exitcode.With(exitcode.Input, fmt.Errorf("%w: its newest checkpoint, %s, is of %s; want a store for each job",
 		checkpoints.ErrOtherJob, dir, owner))
+}
+
+// differsOnlyInStart reports whether a job, which may be nil, is the job of a checkpoint with other
+// initial weights. That is a new run of the same job, as a fork of another source is.
+func (o Opener) differsOnlyInStart(ctx context.Context, what *job.What, c *Checkpoint) bool {
+	if what == nil || o.readJob(ctx, c) != nil {
+		return false
+	}
+	withItsStart := *what
+	withItsStart.Start = c.Job.What.Start
+	return withItsStart.Digest() == c.Manifest.Job
 }

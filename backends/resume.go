@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -23,6 +24,8 @@ type Resume struct {
 	URL    string // empty: the job starts from the beginning
 	Step   ringleader.Step
 	Forked bool // the checkpoint has another job digest, or other modules or examples
+
+	run *checkpoints.Origin // of the run that continues from it; nil: unknown
 }
 
 // FindResume finds the checkpoint that --resume names: one checkpoint, or the newest good
@@ -33,6 +36,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	if runURL == "" {
 		return Resume{}, nil
 	}
+	o.OwnStore = cmp.Or(o.OwnStore, spec.How.Store)
 	c, err := o.VerifyCheckpoint(ctx, runURL, warn)
 	if err != nil {
 		return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
@@ -68,7 +72,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		if err != nil {
 			return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 		}
-		for _, note := range notes {
+		for _, note := range append(notes, o.noteUnfinished(ctx, c)...) {
 			fmt.Fprintln(warn, "ringleader: note:", note)
 		}
 	}
@@ -80,7 +84,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	case c.Manifest.Job != digest && c.Manifest.Step > 0 && (spec.What.Steps > 0 || !spec.What.EndsWithStream()):
 		noteSchedule(warn, spec.What, int64(c.Manifest.Step))
 	}
-	return Resume{URL: c.URL, Step: c.Manifest.Step, Forked: c.Manifest.Job != digest || differs != nil}, nil
+	return Resume{URL: c.URL, Step: c.Manifest.Step, Forked: c.Manifest.Job != digest || differs != nil, run: c.run}, nil
 }
 
 // noteSchedule tells with which learning rate a fork goes on, because a schedule that has nearly
@@ -140,18 +144,25 @@ func (o Opener) FindEarlier(ctx context.Context, spec job.Spec, resumed Resume) 
 		return nil
 	}
 	defer store.Close()
-	found, err := checkpoints.List(ctx, store, "")
-	if _, isOwn := locateInStore(resumed.URL, spec.How.Store); err == nil && isOwn {
-		found, err = checkpoints.SelectRun(ctx, store, found, path.Base(resumed.URL))
-	}
+	catalog, err := runstore.Read(ctx, store)
 	if err != nil {
 		return nil
 	}
-	for _, f := range found {
-		if f.Committed && f.Step <= resumed.Step && path.Base(f.Dir) == f.Dir {
-			if m, _, err := checkpoints.ReadManifest(ctx, store, f.Dir); err == nil && m.Job == spec.What.Digest() {
-				earlier = append(earlier, f)
-			}
+	dir := path.Base(resumed.URL)
+	run := catalog.FindWriter(dir)
+	if resumed.run != nil {
+		run = catalog.Find(resumed.run)
+	}
+	if !run.Has(dir) {
+		return nil
+	}
+	described, err := runstore.DescribeUpTo(ctx, store, run, spec.What.Digest(), resumed.Step)
+	if err != nil {
+		return nil
+	}
+	for _, c := range run.Checkpoints {
+		if described[c.Step].GetDirectory() == c.Dir {
+			earlier = append(earlier, c.Found)
 		}
 	}
 	return earlier

@@ -26,7 +26,8 @@ type Checkpoint struct {
 	RunURL   string   // of the call that loaded the checkpoint
 	Job      job.Spec // only from LoadCheckpointWithJob
 
-	storeURL, dir string // where it was read
+	storeURL, dir string              // where it was read
+	run           *checkpoints.Origin // of the run that RunURL means; nil: unknown
 }
 
 // LoadCheckpoint loads one checkpoint, or the newest good checkpoint of a run. Newer, damaged

@@ -50,6 +50,7 @@ func isGone(err error) bool {
 // pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
 // data, and stores its place and state digest in the job. It returns notes for the user.
 func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (notes []string, err error) {
+	o.OwnStore = "" // a source of weights is not resumed
 	var skipped strings.Builder
 	c, err := o.LoadCheckpoint(ctx, followLink(w.Start.From), &skipped)
 	if err != nil {
@@ -58,6 +59,7 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (n
 	for line := range strings.Lines(skipped.String()) {
 		notes = append(notes, strings.TrimSpace(line))
 	}
+	notes = append(notes, o.noteUnfinished(ctx, c)...)
 	state := c.Manifest.State.String()
 	if w.Start.State != "" && w.Start.State != state {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("state digest %s, what.start.state is %s", state, w.Start.State))

@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 )
@@ -28,6 +29,8 @@ type StartRequest struct {
 	Attempt *Attempt // nil: the command has not run in its directory before
 	// Missing says why a source could not be looked up. It is an error unless a run continues.
 	Missing error
+	// KeyRun is the run of the job that the cluster has under Key. 0: none is known.
+	KeyRun int
 }
 
 // Attempt is what the directory of a local run records about an earlier call of the same command.
@@ -36,6 +39,8 @@ type Attempt struct {
 	What  job.What
 	Store string
 	Run   int // see checkpoints.Origin
+
+	trained *trainedRun // nil: only Run is known
 }
 
 // Start says where a job starts.
@@ -49,6 +54,7 @@ type Start struct {
 
 // ChooseStart decides where an opened job starts. warn is as in FindResume.
 func (o Opener) ChooseStart(ctx context.Context, spec job.Spec, r StartRequest, warn io.Writer) (Start, error) {
+	o.OwnStore = r.Store
 	s, err := o.surveyStore(ctx, spec, r)
 	if err != nil {
 		return Start{}, err
@@ -61,9 +67,14 @@ func (o Opener) ChooseStart(ctx context.Context, spec job.Spec, r StartRequest, 
 // its sources. An error of PinData is an *OpenError. The start is zero if only a worker can
 // complete the job.
 func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest, warn io.Writer) (model.Trainable, Start, error) {
+	o.OwnStore = r.Store
 	s, err := o.surveyStore(ctx, *spec, r)
 	if err != nil {
 		return nil, Start{}, err
+	}
+	if s.denied != nil && !o.Impatient {
+		// CheckStore needs the listing too, and must not pass just because the denial has ended.
+		return nil, Start{}, fmt.Errorf("how.store %s: %w", r.Store, s.denied)
 	}
 	m, err := o.openAsContinuation(ctx, spec, s)
 	if m == nil && err == nil {
@@ -97,6 +108,9 @@ func (o Opener) openResuming(ctx context.Context, spec *job.Spec, run string, fo
 // be opened as a new run instead, it returns nil and leaves spec unchanged.
 func (o Opener) openAsContinuation(ctx context.Context, spec *job.Spec, s *survey) (model.Trainable, error) {
 	for _, c := range s.listOwn(spec.What) {
+		if s.isOutdated(c, spec.LastStep()) {
+			break
+		}
 		if err := o.verifyStored(ctx, s, c); err != nil {
 			return nil, err
 		} else if c.damaged {
@@ -109,7 +123,7 @@ func (o Opener) openAsContinuation(ctx context.Context, spec *job.Spec, s *surve
 		}
 		m, err := o.openResuming(ctx, &opened, c.url, false)
 		dependsOnRun := w.Program.Stream || w.Program.Environment != "" || c.what.Start.From != "" || s.Missing != nil
-		if dependsOnRun && s.Attempt == nil && (err != nil || w.DataDigest != "" && decideStart(opened, &s.situation).from == nil) {
+		if dependsOnRun && !s.isOfDirectory(c) && (err != nil || w.DataDigest != "" && decideStart(opened, &s.situation).from == nil) {
 			return nil, ctx.Err()
 		}
 		*spec = opened
@@ -127,6 +141,8 @@ func (o Opener) decideIntact(ctx context.Context, spec job.Spec, s *survey) (ver
 			if err := o.verifyStored(ctx, s, v.from); err != nil {
 				return v, err
 			}
+		case v.from != nil && v.from.denied != nil:
+			return v, refuseStart(s.Store, waitForDenied(path.Base(v.from.url), v.from.denied))
 		case v.from == nil && len(s.stored) > 0 && s.stored[0].damaged && !o.Impatient:
 			// The retention of an attempt that still runs may have replaced the checkpoints
 			// meanwhile.
@@ -152,33 +168,94 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 		return start, err
 	}
 	origin := checkpoints.Origin{Run: v.run, Resume: s.ResumeName, Fork: s.Fork, StartFrom: s.StartName}
-	start.Origin = &origin
-	isExplicit := s.Attempt != nil
-	switch c := v.from; {
+	var joined *storedCheckpoint // a checkpoint of the run that the job is part of; nil: a new run
+	isExplicit := false          // the user has named that run
+	switch {
 	case v.conflicts:
-		_, err := o.FindResume(ctx, spec, c.url, false, io.Discard)
+		_, err := o.FindResume(ctx, spec, v.from.url, false, io.Discard)
 		return start, exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: not empty, and its run cannot continue: %w",
 			s.Attempt.Dir, cmp.Or(err, errors.New("an earlier version wrote it; want --resume, and an empty or new directory"))))
-	case c != nil:
-		start.Resume, start.Continues = Resume{URL: c.url, Step: c.step}, true
-		origin = *cmp.Or(c.origin, &origin)
+	case v.from != nil:
+		start.Resume = Resume{URL: v.from.url, Step: v.from.step}
+		start.Continues = true
+		joined = v.from
+		isExplicit = s.isOfDirectory(joined)
 	default:
-		if start.Resume, err = findOrigin(); err != nil {
+		start.Resume, err = findOrigin()
+		if err != nil {
 			return start, err
 		}
-		i := slices.IndexFunc(s.stored, func(c storedCheckpoint) bool { return path.Base(c.url) == path.Base(start.URL) })
-		if !s.namesStore || i < 0 || s.Fork || s.FromScratch {
-			origin.Source = o.peekSource(ctx, start.URL)
-		} else if known := s.stored[i].origin; known != nil {
-			// With equal names, the submitter of a repeated request has chosen this checkpoint.
-			origin, isExplicit = *known, isExplicit || known.Resume != s.ResumeName
-		} else {
-			start.Origin = nil // resuming a run does not reveal where it began
+		joined = v.repeats
+		if named := s.findResumed(start.Resume); named != nil {
+			joined = named
+			// A leader of version 0.9 does not pass on Continues. Equal names then show it.
+			isExplicit = !s.Continues && (named.origin == nil || named.origin.Resume != s.ResumeName)
+			// If the run has no origin, it is unknown where it began, unless what.start says so.
+			origin.Resume = named.url
+			if spec.What.Start.From != "" {
+				origin.Resume = ""
+			}
 		}
 	}
-	origin.Key, origin.Kept, origin.End = s.Key, s.listKept(origin, isExplicit), nil
-	start.Notes, start.Warnings = escapeNotes(append(s.notes, v.reason)), escapeNotes(v.warnings)
+	if joined == nil {
+		origin.Source = o.peekSource(ctx, start.URL)
+	} else {
+		origin.Run = joined.run.Number()
+		origin = *cmp.Or(joined.origin, joined.run.Origin, &origin)
+	}
+	if joined != nil && !isExplicit {
+		best, err := o.listBestOfResults(ctx, joined)
+		if err != nil {
+			return start, err
+		}
+		origin.Kept = slices.Concat(origin.Kept, best)
+	}
+	origin.Job = spec.What.Digest().String()
+	origin.Key = s.Key
+	origin.Kept = s.listKept(origin, isExplicit)
+	origin.End = nil
+	start.Origin = &origin
+	if start.URL != "" {
+		start.run = &origin
+	}
+	start.Notes = escapeNotes(append(s.notes, v.reason))
+	start.Warnings = escapeNotes(v.warnings)
 	return start, nil
+}
+
+// findResumed returns the checkpoint in the job's own store whose run the job resumes, or nil.
+// Several runs may have written that checkpoint.
+func (s *situation) findResumed(resumed Resume) *storedCheckpoint {
+	if !s.namesStore || s.Fork || s.FromScratch {
+		return nil
+	}
+	var named, standing, latest *storedCheckpoint
+	for i := range s.stored {
+		c := &s.stored[i]
+		if path.Base(c.url) != path.Base(resumed.URL) {
+			continue
+		}
+		if resumed.run != nil && c.run.Origin.IsSameRun(resumed.run) || s.Continues && c.ofAttempt {
+			named = cmp.Or(named, c)
+		}
+		if c.run.Newest().Step == c.step {
+			standing = cmp.Or(standing, c)
+		}
+		latest = cmp.Or(latest, c)
+	}
+	return cmp.Or(named, standing, latest)
+}
+
+// listBestOfResults returns the steps of the best checkpoints of the jobs that have succeeded in
+// the run of c.
+func (o Opener) listBestOfResults(ctx context.Context, c *storedCheckpoint) ([]int64, error) {
+	storeURL, _ := splitURL(c.url)
+	store, err := o.OpenStore(ctx, storeURL)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	return runstore.ListBestOfResults(ctx, store, c.run), nil
 }
 
 // escapeNotes drops empty notes, and makes the others safe for a terminal.

@@ -8,6 +8,8 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/jobdiff"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -15,7 +17,7 @@ import (
 // This file decides where a job starts, for every way of submitting it. It reads and writes
 // nothing. docs/reference/resuming.md has the same rules as a table.
 
-// storedCheckpoint is a complete checkpoint in the store of a job.
+// storedCheckpoint is a complete checkpoint in the store of a job, as one of its writers sees it.
 type storedCheckpoint struct {
 	url     string
 	step    ringleader.Step
@@ -23,6 +25,10 @@ type storedCheckpoint struct {
 	what    job.What
 	origin  *checkpoints.Origin // nil: missing or damaged
 	damaged bool                // it does not load
+	denied  error               // why the store refuses to read its tensors, or nil
+	run     *runstore.Run
+	// The request's directory has trained this run, or its key has.
+	ofAttempt bool
 }
 
 // situation is what the rule knows besides the job.
@@ -30,6 +36,7 @@ type situation struct {
 	StartRequest
 	stored []storedCheckpoint // the latest run first, and within a run the highest step
 	denied error              // why the store may not be searched; nil: it was
+	next   int                // the number for a new run
 	// Resume names the job's own store, or a checkpoint in it.
 	namesStore bool
 	// What Resume and what.start.from stand for now; zero if they cannot be read.
@@ -41,56 +48,66 @@ type verdict struct {
 	from *storedCheckpoint // nil: from the requested origin
 	// The directory belongs to the run of from, which this job cannot continue.
 	conflicts bool
-	run       int      // the number of the run
-	reason    string   // may be empty if the job simply starts as requested
-	warnings  []string // about the inputs of a run that continues
+	repeats   *storedCheckpoint // the job trains the first steps of this checkpoint's run again
+	run       int               // the number of the run
+	reason    string            // may be empty if the job simply starts as requested
+	warnings  []string          // about the inputs of a run that continues
 }
 
 // decideStart returns where an opened job starts.
 func decideStart(spec job.Spec, s *situation) verdict {
-	next := checkpoints.FirstRun
-	if len(s.stored) > 0 {
-		next = s.stored[0].origin.RunNumber() + 1
-	}
-	beginAgain := func(format string, args ...any) verdict {
-		return verdict{run: next, reason: "a new run begins, because the store " + fmt.Sprintf(format, args...) +
-			". The name of a store stands for its highest step, so it is best to give each run its own"}
-	}
-	own, last := s.listOwn(spec.What), spec.LastStep()
-	i := slices.IndexFunc(own, func(c *storedCheckpoint) bool { return !c.damaged && s.nameChange(spec.What, c) == "" })
+	own := s.listOwn(spec.What)
 	switch {
 	case s.denied != nil:
-		return verdict{run: next, reason: fmt.Sprintf("the job starts as requested, and cannot continue an earlier attempt, "+
+		return verdict{run: s.next, reason: fmt.Sprintf("the job starts as requested, and cannot continue an earlier attempt, "+
 			"because its store may not be searched: %v", s.denied)}
-	case len(s.stored) == 0 && s.Attempt != nil:
-		return verdict{run: next, reason: fmt.Sprintf("the run in %s has no checkpoint, and begins again", s.Attempt.Dir)}
+	case len(s.stored) == 0 && s.Attempt != nil && !s.FromScratch:
+		return verdict{run: s.next, reason: fmt.Sprintf("the run in %s has no checkpoint, and begins again", s.Attempt.Dir)}
 	case len(s.stored) == 0, len(own) == 0 && s.namesStore:
-		return verdict{run: next}
+		return verdict{run: s.next}
 	case s.FromScratch:
-		return beginAgain("has checkpoints that --from-scratch ignores")
-	case len(own) > 0 && s.Attempt != nil && (i < 0 || last > 0 && own[i].step > last):
-		return verdict{from: own[max(i, 0)], conflicts: true}
-	case i < 0 && len(own) > 0 && own[0].damaged:
-		return beginAgain("has no intact checkpoint of this job")
-	case i < 0 && len(own) > 0:
-		return beginAgain("has a run with other inputs (changed: %s)", s.nameChange(spec.What, own[0]))
-	case i < 0 && s.stored[0].origin == nil:
-		return beginAgain("does not record where its run began; `--resume %s` continues that run", s.stored[0].url)
-	case i < 0:
-		return beginAgain("has a run that began %s; `--resume %s` continues that run", describeOrigin(&s.stored[0]), s.stored[0].url)
+		return s.beginAgain("has checkpoints that --from-scratch ignores")
+	case len(own) == 0 && s.stored[0].origin == nil:
+		return s.beginAgain("does not record where its run began; `--resume %s` continues that run", s.stored[0].url)
+	case len(own) == 0:
+		return s.beginAgain("has a run that began %s; `--resume %s` continues that run", describeOrigin(&s.stored[0]), s.stored[0].url)
 	}
-	c := own[i]
-	v := verdict{from: c, run: c.origin.RunNumber(), warnings: s.compareSources(c)}
+	for _, c := range own {
+		// An older run must not stand in either, since the store's name would not mean it.
+		if s.isOutdated(c, spec.LastStep()) {
+			return s.beginAgain("has a result of this job from a source that has changed since; that result is %s", c.url)
+		}
+		if !c.damaged && s.nameChange(spec.What, c) == "" {
+			return s.decideContinuation(spec, c)
+		}
+	}
+	switch {
+	case s.isOfDirectory(own[0]):
+		return verdict{from: own[0], conflicts: true}
+	case own[0].damaged:
+		return s.beginAgain("has no intact checkpoint of this job")
+	}
+	return s.beginAgain("has a run with other inputs (changed: %s)", s.nameChange(spec.What, own[0]))
+}
+
+// decideContinuation decides about the newest intact checkpoint of the job's run.
+func (s *situation) decideContinuation(spec job.Spec, c *storedCheckpoint) verdict {
+	last := spec.LastStep()
+	isPast := last > 0 && c.step > last
 	// Even equal examples prove nothing, since a program may read other inputs in any step.
 	isSampled := spec.What.HasProgram()
+	mayHaveEnded := c.hasEnded(last) || c.origin == nil && last == 0
+	v := verdict{from: c, run: c.origin.RunNumber(), warnings: s.compareSources(c)}
 	switch {
-	case last > 0 && c.step > last && len(v.warnings) == 0:
-		// With the same number, the later steps still belong to the latest run.
-		return verdict{run: v.run, reason: fmt.Sprintf("the job stops at step %d and its store is at step %d, so it trains from its start", last, c.step)}
-	case last > 0 && c.step > last:
-		return beginAgain("is past step %d, where the job stops", last)
-	case isSampled && !s.isSameAttempt(c) && (c.hasEnded(last) || c.origin == nil && last == 0):
-		return beginAgain("has a result of this job whose inputs can be compared only by a sample; `--resume %s` takes that result", c.url)
+	case isPast && s.isOfDirectory(c):
+		return verdict{from: c, conflicts: true}
+	case isPast && (len(v.warnings) > 0 || isSampled && mayHaveEnded):
+		return s.beginAgain("is past step %d, where the job stops", last)
+	case isPast:
+		return verdict{run: v.run, repeats: c,
+			reason: fmt.Sprintf("the job stops at step %d and its store is at step %d, so it trains from its start", last, c.step)}
+	case isSampled && mayHaveEnded && !c.ofAttempt:
+		return s.beginAgain("has a result of this job whose inputs can be compared only by a sample; `--resume %s` takes that result", c.url)
 	}
 	v.reason = fmt.Sprintf("the store has a run of this job, which continues from its newest checkpoint, at step %d", c.step)
 	if c.hasEnded(last) {
@@ -99,51 +116,111 @@ func decideStart(spec job.Spec, s *situation) verdict {
 	if isSampled {
 		v.reason += ". The program's inputs were compared only by a sample; if they have changed, use --from-scratch or a new store"
 	}
+	if slices.ContainsFunc(s.stored, func(other storedCheckpoint) bool { return other.origin.RunNumber() > v.run && other.hasEnded(0) }) {
+		v.reason += ". A later run has completed in this store, so name this one by its directory or key"
+	}
 	return v
 }
 
-// listOwn returns the checkpoints that come from the requested origin. The job need not be opened.
-func (s *situation) listOwn(w job.What) (own []*storedCheckpoint) {
+func (s *situation) beginAgain(format string, args ...any) verdict {
+	return verdict{run: s.next, reason: "a new run begins, because the store " + fmt.Sprintf(format, args...) +
+		". Earlier runs keep their checkpoints"}
+}
+
+func (s *situation) isOfDirectory(c *storedCheckpoint) bool { return s.Attempt != nil && c.ofAttempt }
+
+// isOutdated reports whether c is another attempt's result from a source that now has another
+// state. A source that cannot be read has not changed, but one that was not recorded may have.
+func (s *situation) isOutdated(c *storedCheckpoint, last ringleader.Step) bool {
+	if c.ofAttempt || !c.hasEnded(last) || c.run != nil && c.run.Newest().Step != c.step {
+		return false
+	}
+	hasChanged := func(was, now checkpoints.Source) bool {
+		return now.URL != "" && !isSameSource(was, now)
+	}
+	if s.Resume != "" { // the weights came from there, whatever what.start says
+		return c.origin != nil && hasChanged(c.origin.Source, s.resumed)
+	}
+	return c.what.Start.From != "" && hasChanged(c.startSource(), s.started)
+}
+
+func (c *storedCheckpoint) startSource() checkpoints.Source {
+	return checkpoints.Source{URL: c.what.Start.From, State: c.what.Start.State}
+}
+
+// listOwn returns the checkpoints that the job may continue, in the order of preference. A
+// directory that has a run continues no other. The job need not be opened.
+func (s *situation) listOwn(w job.What) []*storedCheckpoint {
+	if s.FromScratch {
+		return nil
+	}
+	var ofDirectory, ofKey, others []*storedCheckpoint
 	for i := range s.stored {
-		if c := &s.stored[i]; !s.FromScratch && s.hasOrigin(w, c) {
-			own = append(own, c)
+		switch c := &s.stored[i]; {
+		case s.isOfDirectory(c):
+			ofDirectory = append(ofDirectory, c)
+		case !s.hasOrigin(w, c):
+		case c.ofAttempt:
+			ofKey = append(ofKey, c)
+		default:
+			others = append(others, c)
 		}
 	}
-	return own
+	if len(ofDirectory) > 0 {
+		return ofDirectory
+	}
+	return append(ofKey, others...)
 }
 
 func (s *situation) hasOrigin(w job.What, c *storedCheckpoint) bool {
 	o := c.origin
 	switch {
-	case s.Attempt != nil && o.RunNumber() <= s.Attempt.Run:
-		// The directory has given up earlier runs.
-		return o.RunNumber() == s.Attempt.Run
+	case s.Attempt != nil && o.RunNumber() < s.Attempt.Run:
+		return false // the directory has given up earlier runs
 	case s.namesStore:
 		return false
 	case o == nil: // what.start is part of the job digest
-		return s.Resume == "" && w.Start.From != "" && c.what.Start.From != ""
+		return s.Resume == "" && w.Start.From != "" && s.hasWeightsOf(w, c)
 	case s.Resume == "":
-		return o.Resume == "" && (w.Start.From == "") == (c.what.Start.From == "")
+		return o.Resume == "" && s.hasWeightsOf(w, c)
 	}
 	return o.Fork == s.Fork && (o.Resume == s.ResumeName || isSameSource(o.Source, s.resumed))
+}
+
+// hasWeightsOf reports whether what.start of a job names the source with which the run of c began,
+// or whether both have none. A source that is gone may be any, unless a run has it under its name.
+func (s *situation) hasWeightsOf(w job.What, c *storedCheckpoint) bool {
+	if w.Start.From == "" || c.what.Start.From == "" {
+		return w.Start.From == c.what.Start.From
+	}
+	isNamed := func(c storedCheckpoint) bool {
+		return c.origin != nil && c.origin.StartFrom == s.StartName || place.Of(c.what.Start.From).Within(place.Of(w.Start.From))
+	}
+	if isNamed(*c) || isSameSource(c.startSource(), s.started) {
+		return true
+	}
+	return s.started.URL == "" && !slices.ContainsFunc(s.stored, isNamed)
 }
 
 // maxKept limits Origin.Kept, so that an origin stays below checkpoints.MaxOrigin.
 const maxKept = 2000
 
-// listKept returns the steps that the retention of a job with this origin must spare: those at
-// which an earlier job of any run has ended, or may have. A job that was explicitly asked to resume
-// its run supersedes that run's results, except for those that the run already spares.
+// listKept returns the steps that the retention of a job with this origin must spare: those that
+// the origin lists already, and those at which an earlier job of any run has ended, or may have. A
+// job that was explicitly asked to resume its run supersedes that run's results.
+//
+// Workers never delete another run's checkpoint, but those of version 0.9 rely on this list.
 func (s *situation) listKept(origin checkpoints.Origin, isExplicit bool) (steps []int64) {
 	for _, c := range s.stored {
 		step := int64(c.step)
-		isResult := c.origin == nil || c.origin.End != nil
-		isSuperseded := isExplicit && c.origin.RunNumber() == origin.Run
-		// A run that writes another run's result again replaces its End, but lists its step.
-		isSpared := slices.Contains(origin.Kept, step) || c.origin != nil && slices.Contains(c.origin.Kept, step)
-		if isSpared || isResult && !isSuperseded {
-			steps = append(steps, step)
+		switch {
+		case c.origin == nil: // nothing says which run has written it, or whether that has ended
+		case c.origin.End != nil && !(isExplicit && c.origin.IsSameRun(&origin)):
+		case slices.Contains(origin.Kept, step), slices.Contains(c.origin.Kept, step):
+		default:
+			continue
 		}
+		steps = append(steps, step)
 	}
 	slices.Sort(steps)
 	steps = slices.Compact(steps)
@@ -157,11 +234,6 @@ func isSameSource(a, b checkpoints.Source) bool {
 	return a.URL != "" && a.URL == b.URL
 }
 
-// isSameAttempt tells whether the request has the directory or the key of a checkpoint's run.
-func (s *situation) isSameAttempt(c *storedCheckpoint) bool {
-	return s.Attempt != nil || s.Key != "" && c.origin != nil && c.origin.Key == s.Key
-}
-
 // nameChange names what distinguishes a job from that of a checkpoint, or returns "".
 func (s *situation) nameChange(w job.What, c *storedCheckpoint) string {
 	now, was := &w.Program, &c.what.Program
@@ -172,7 +244,7 @@ func (s *situation) nameChange(w job.What, c *storedCheckpoint) string {
 		return "the version of ringleader"
 	case !program.SameData(now.DataSample, was.DataSample):
 		return "the program's examples"
-	case s.isSameAttempt(c): // like --resume, it survives an upgrade of packages
+	case c.ofAttempt: // like --resume, it survives an upgrade of packages
 		return ""
 	}
 	return jobdiff.NameEnvironmentChange(now, was)
@@ -199,9 +271,9 @@ func (s *situation) compareSources(c *storedCheckpoint) (warnings []string) {
 			present = "now stands for " + describeSource(now)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s %s %s, but the run that continues began with %s; "+
-			"to train from another source, use a how.store or --dir without checkpoints", flag, name, present, describeSource(was)))
+			"to train from another source, use a new --dir or --key with --from-scratch", flag, name, present, describeSource(was)))
 	}
-	compare("--start-from", s.StartName, checkpoints.Source{URL: c.what.Start.From, State: c.what.Start.State}, s.started)
+	compare("--start-from", s.StartName, c.startSource(), s.started)
 	switch {
 	case s.Resume == "" || s.namesStore:
 	case c.origin == nil || c.origin.Source.URL == "":

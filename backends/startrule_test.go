@@ -80,6 +80,11 @@ func TestStartTable(t *testing.T) {
 		{"source is gone", edits{ofFork, asFork, gone}, "run 1 at 20", "continues", "--resume base is gone"},
 		{"start-from has changed", edits{tuned, movedOn}, "run 1 at 20", "continues", "--start-from base now stands for /base/new"},
 		{"finished", edits{ended}, "run 1 at 100", "recorded", ""},
+		{"finished, and the source has changed", edits{ofFork, asFork, ended, movedOn}, "run 2 from its origin", "has changed since", ""},
+		{"finished, and start-from has changed", edits{tuned, ended, movedOn}, "run 2 from its origin", "has changed since", ""},
+		{"finished, changed, same directory", edits{ofFork, asFork, ended, movedOn, sameDir}, "run 1 at 100", "recorded", "now stands for"},
+		{"finished, changed, same key", edits{tuned, ended, movedOn, sameKey}, "run 1 at 100", "recorded", "now stands for"},
+		{"finished, and the source is gone", edits{ofFork, asFork, ended, gone}, "run 1 at 100", "recorded", "is gone"},
 		{"finished, all examples compared", edits{sampled, small, ended}, "run 2 from its origin", "only by a sample", ""},
 		{"finished and sampled", edits{sampled, ended}, "run 2 from its origin", "only by a sample", ""},
 		{"finished and sampled, same directory", edits{sampled, ended, sameDir}, "run 1 at 100", "only by a sample", ""},
@@ -112,6 +117,12 @@ func TestStartTable(t *testing.T) {
 			c.setOrigins(checkpoints.Origin{Run: 1})
 			for _, edit := range row.edits {
 				edit(c)
+			}
+			c.next = 1
+			for i := range c.stored {
+				stored := &c.stored[i]
+				c.next = max(c.next, stored.origin.RunNumber()+1)
+				stored.ofAttempt = c.Key != "" || c.Attempt != nil && c.Attempt.Run == stored.origin.RunNumber()
 			}
 			v := decideStart(c.spec, &c.situation)
 			got := fmt.Sprintf("run %d from its origin", v.run)

@@ -10,16 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-const (
-	surveyReads = 16                     // checkpoints that are read at the same time
-	surveyPause = 500 * time.Millisecond // between attempts at a store that does not answer
-)
+// surveyPause lies between attempts at a store that does not answer.
+const surveyPause = 500 * time.Millisecond
 
 // survey is a situation, with what was noticed while it was read.
 type survey struct {
@@ -33,7 +29,7 @@ type survey struct {
 func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) (*survey, error) {
 	r.ResumeName = strings.TrimRight(cmp.Or(r.ResumeName, r.Resume), "/")
 	r.StartName = strings.TrimRight(cmp.Or(r.StartName, spec.What.Start.From), "/")
-	s := &survey{situation: situation{StartRequest: r}, verified: map[string]bool{}}
+	s := &survey{situation: situation{StartRequest: r, next: checkpoints.FirstRun}, verified: map[string]bool{}}
 	stores, isEmpty := []string{r.Store}, true
 	if a := r.Attempt; a != nil && FindPlace(a.Store) != FindPlace(r.Store) {
 		// How.store has changed.
@@ -41,11 +37,12 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 	}
 	for _, url := range slices.DeleteFunc(stores, func(url string) bool { return url == "" }) {
 		hasAny, err := o.readPatiently(ctx, url, time.Duration(spec.How.Deadlines.Store), s)
-		if errors.Is(err, checkpoints.ErrDenied) && r.Attempt == nil || err != nil && o.Impatient {
+		mayNotList := errors.Is(err, checkpoints.ErrDenied) && !errors.Is(err, checkpoints.ErrUnavailable) && !errors.Is(err, job.ErrStartUnknown)
+		if mayNotList && r.Attempt == nil || err != nil && o.Impatient {
 			// Then a worker looks again.
 			s.denied = err
 		} else if errors.Is(err, checkpoints.ErrUnavailable) {
-			return nil, fmt.Errorf("how.store %s: %w: %w", url, job.ErrStartUnknown, err)
+			return nil, refuseStart(url, err)
 		} else if err != nil {
 			return nil, fmt.Errorf("how.store %s: %w", url, err)
 		}
@@ -63,15 +60,22 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 		s.ResumeName, s.Fork = "", false
 	}
 	if len(s.stored) > 0 {
+		o.OwnStore = "" // it may be the source of what.start
 		s.resumed, s.started = o.peekSource(ctx, s.Resume), o.peekSource(ctx, spec.What.Start.From)
 	}
 	return s, nil
+}
+
+// refuseStart returns the error for a job that has to wait for its store.
+func refuseStart(storeURL string, cause error) error {
+	return fmt.Errorf("how.store %s: %w: %w", storeURL, job.ErrStartUnknown, cause)
 }
 
 // HasRunFrom reports whether a job's store has a run whose sources were given under these names.
 // It is false if the store cannot be read at the first attempt.
 func (o Opener) HasRunFrom(ctx context.Context, spec job.Spec, names job.StartNames) bool {
 	var s survey
+	s.FromScratch = true // do not wait for a checkpoint that cannot be read
 	_, err := o.readStored(ctx, spec.How.Store, time.Duration(spec.How.Deadlines.Store), &s)
 	return err == nil && slices.ContainsFunc(s.stored, func(c storedCheckpoint) bool {
 		return c.origin != nil && c.origin.Resume == strings.TrimRight(names.ResumeName, "/") &&
@@ -123,70 +127,4 @@ func (o Opener) readPatiently(ctx context.Context, url string, limit time.Durati
 			return false, ctx.Err()
 		}
 	}
-}
-
-// readStored adds the checkpoints of a store to a survey. hasAny also counts those below it.
-func (o Opener) readStored(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, _ error) {
-	listing, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	store, err := o.OpenStore(listing, url)
-	if err != nil {
-		return false, err
-	}
-	defer store.Close()
-	found, err := checkpoints.List(listing, store, "")
-	if err != nil {
-		return false, WithStoreCode(err)
-	}
-	hasAny = slices.ContainsFunc(found, isCommitted)
-	found = slices.DeleteFunc(found, func(f checkpoints.Found) bool { return !f.Committed || isNested(f) })
-	stored, damage := make([]storedCheckpoint, len(found)), make([]error, len(found))
-	reads, reading := errgroup.WithContext(ctx)
-	reads.SetLimit(surveyReads)
-	for i, f := range found {
-		reads.Go(func() (err error) {
-			ctx, cancel := context.WithTimeout(reading, limit)
-			defer cancel()
-			if stored[i], err = describeStored(ctx, store, f); checkpoints.IsDamage(err) {
-				damage[i], err = err, nil
-			}
-			return err
-		})
-	}
-	if err := reads.Wait(); err != nil {
-		return hasAny, WithStoreCode(err)
-	}
-	for i, err := range damage {
-		if err != nil {
-			s.notes = append(s.notes, fmt.Sprintf("checkpoint %s is damaged: %v", found[i].Dir, err))
-		}
-	}
-	s.stored = append(s.stored, stored...)
-	return hasAny, nil
-}
-
-// describeStored reads the small files of a checkpoint. After damage it returns the intact parts.
-func describeStored(ctx context.Context, store checkpoints.Store, f checkpoints.Found) (storedCheckpoint, error) {
-	origin, errOrigin := checkpoints.ReadOrigin(ctx, store, f.Dir)
-	c := storedCheckpoint{url: JoinURL(store.URL(), f.Dir), step: f.Step, origin: origin, damaged: true}
-	m, _, err := checkpoints.ReadManifest(ctx, store, f.Dir)
-	if err != nil {
-		return c, errors.Join(err, errOrigin)
-	}
-	text, err := checkpoints.ReadJob(ctx, store, f.Dir, m)
-	spec, _ := job.FromCanonical(text) // Go programs may store any JSON
-	c.digest, c.what, c.damaged = m.Job, spec.What, err != nil
-	return c, errors.Join(err, errOrigin)
-}
-
-// verifyStored reads all of a checkpoint, once, and marks it if it is damaged.
-func (o Opener) verifyStored(ctx context.Context, s *survey, c *storedCheckpoint) error {
-	if c.damaged || s.verified[c.url] {
-		return nil
-	}
-	_, err := o.VerifyCheckpoint(ctx, c.url, io.Discard)
-	if s.verified[c.url], c.damaged = true, checkpoints.IsDamage(err); c.damaged {
-		s.notes, err = append(s.notes, fmt.Sprintf("skipped checkpoint: %v", err)), nil
-	}
-	return err
 }

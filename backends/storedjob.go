@@ -22,6 +22,7 @@ import (
 // directory.
 func (o Opener) ReadStoredJob(ctx context.Context, set []string, r StartRequest) (_ job.Spec, notes []string, _ error) {
 	run := r.Resume
+	o.OwnStore = r.Store
 	c, err := o.PeekCheckpoint(ctx, run)
 	if r.Store != "" {
 		own, _ := o.PeekCheckpoint(ctx, r.Store) // surveyStore reports a store's errors

@@ -73,7 +73,9 @@ func RecordDataFiles(ctx context.Context, store Store, run int, files []DataFile
 			continue
 		}
 		origin, err := ReadOrigin(ctx, store, f.Dir)
-		if err != nil {
+		if IsDamage(err) || errors.Is(err, ErrDenied) {
+			continue
+		} else if err != nil {
 			return err
 		}
 		if origin.RunNumber() >= run {

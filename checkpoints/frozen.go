@@ -264,6 +264,9 @@ func deleteShared(ctx context.Context, store Store, dir string, files []string) 
 		}
 		var used []string
 		used, err = listShared(ctx, store, f.Dir)
+		if errors.Is(err, ErrDenied) {
+			return nil // an archived checkpoint may need any of them
+		}
 		files = slices.DeleteFunc(files, func(name string) bool { return slices.Contains(used, name) })
 	}
 	for _, name := range files {

@@ -40,7 +40,11 @@ func List(ctx context.Context, store Store, under string) ([]Found, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list checkpoints: %w", err)
 	}
-	var found []Found
+	return FindAmong(objects), nil
+}
+
+// FindAmong returns the checkpoints in a listing of a store, newest first.
+func FindAmong(objects []Info) (found []Found) {
 	at := map[string]int{}
 	for _, o := range objects {
 		dir, file := path.Split(o.Name)
@@ -60,7 +64,7 @@ func List(ctx context.Context, store Store, under string) ([]Found, error) {
 	slices.SortFunc(found, func(a, b Found) int {
 		return cmp.Or(cmp.Compare(b.Step, a.Step), cmp.Compare(b.Dir, a.Dir))
 	})
-	return found, nil
+	return found
 }
 
 // LoadNewest loads the newest good checkpoint and returns the reasons why it skipped newer ones.

@@ -1,13 +1,12 @@
 package checkpoints
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
-	"reflect"
+	"slices"
 )
 
 // OriginName is the file of a checkpoint that holds its Origin. Like OutlineName it is not in the
@@ -26,7 +25,8 @@ type Origin struct {
 	// Run numbers the runs of a store in the order in which they began. Two attempts that begin at
 	// the same time get the same number, and no clock is involved.
 	Run int    `json:"run"`
-	Key string `json:"key,omitempty"` // of the job that wrote the checkpoint
+	Key string `json:"key,omitempty"`        // of the job that wrote the checkpoint
+	Job string `json:"job_digest,omitempty"` // empty before version 0.10
 
 	Resume    string `json:"resume,omitempty"` // --resume, as the user gave it
 	Fork      bool   `json:"fork,omitempty"`
@@ -38,6 +38,17 @@ type Origin struct {
 	Kept []int64 `json:"kept,omitempty"`
 
 	End *End `json:"end,omitempty"` // only in the checkpoint with which a job succeeded
+
+	Sharing
+}
+
+// Sharing records the earlier runs that have written the same checkpoint.
+type Sharing struct {
+	Others []Origin `json:"others,omitempty"` // the latest first
+	// HadNone says that the checkpoint existed without an origin, which makes it the first run's.
+	HadNone bool `json:"had_none,omitempty"`
+	// HasUnlisted says that Others may lack a run: its record was unreadable, or did not fit.
+	HasUnlisted bool `json:"has_unlisted,omitempty"`
 }
 
 // Source identifies the checkpoint from which a run began. The digests are empty if unknown.
@@ -69,8 +80,10 @@ func DecodeOrigin(b []byte) (*Origin, error) {
 	if len(b) > MaxOrigin || !hasValidSum(b) || json.Unmarshal(b, &o) != nil {
 		return nil, fmt.Errorf("%s: %w: its bytes do not match its own checksum", OriginName, ErrCorrupt)
 	}
-	if o.Run < FirstRun || o.Run >= math.MaxInt32 {
-		return nil, fmt.Errorf("%s: %w: run is %d; allowed: %d..%d", OriginName, ErrCorrupt, o.Run, FirstRun, math.MaxInt32-1)
+	for _, writer := range o.ListWriters() {
+		if run := writer.RunNumber(); run < FirstRun || run >= math.MaxInt32 {
+			return nil, fmt.Errorf("%s: %w: run is %d; allowed: %d..%d", OriginName, ErrCorrupt, run, FirstRun, math.MaxInt32-1)
+		}
 	}
 	return &o, nil
 }
@@ -78,37 +91,14 @@ func DecodeOrigin(b []byte) (*Origin, error) {
 // ReadOrigin returns the origin of the checkpoint in dir, or nil if it records none.
 func ReadOrigin(ctx context.Context, store Store, dir string) (*Origin, error) {
 	b, err := ReadObject(ctx, store, joinPath(dir, OriginName), MaxOrigin)
-	// Without the permission to list objects, S3 answers "access denied" for a missing one.
-	if errors.Is(err, ErrNotExist) || errors.Is(err, ErrDenied) {
+	// Without the permission to list objects, S3 answers "access denied" for a missing one. That
+	// error wraps ErrNotExist too, unlike the denial of an archived file or of an expired token.
+	if errors.Is(err, ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
 	return DecodeOrigin(b)
-}
-
-// WriteOrigin records the origin of the checkpoint in dir. If the same run has ended there before,
-// its result stays.
-func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
-	old, err := ReadOrigin(ctx, store, dir)
-	if err != nil && !IsDamage(err) {
-		return err
-	}
-	if old != nil && old.Run == o.Run && old.End != nil {
-		end := *cmp.Or(o.End, old.End)
-		end.Loss, o.End = cmp.Or(end.Loss, old.End.Loss), &end
-	}
-	if old != nil {
-		// A job that only confirms a checkpoint leaves it as it is.
-		if old.Key, old.Kept = o.Key, o.Kept; reflect.DeepEqual(*old, o) {
-			return nil
-		}
-	}
-	b, err := o.Encode()
-	if err != nil {
-		return err
-	}
-	return WriteObject(ctx, store, joinPath(dir, OriginName), b, false)
 }
 
 // RunNumber returns o.Run, or FirstRun if o is nil.
@@ -128,10 +118,10 @@ func SelectRun(ctx context.Context, store Store, found []Found, dir string) (run
 	}
 	for _, f := range found {
 		o, err := ReadOrigin(ctx, store, f.Dir)
-		if err != nil && !IsDamage(err) {
+		if err != nil && !IsDamage(err) && !errors.Is(err, ErrDenied) {
 			return nil, err
 		}
-		if f.Dir == dir || err == nil && o.RunNumber() == own.RunNumber() {
+		if f.Dir == dir || err == nil && slices.ContainsFunc(o.ListWriters(), own.IsSameRun) {
 			run = append(run, f)
 		}
 	}

@@ -91,6 +91,7 @@ func WriteManifest(ctx context.Context, store Store, dir string, m *Manifest) (s
 		there, thereSum, readErr := ReadManifest(ctx, store, dir)
 		switch {
 		case errors.Is(readErr, ErrCorrupt): // a damaged manifest is replaced
+		case errors.Is(readErr, ErrDenied): // and so is an archived one
 		case readErr != nil:
 			return "", fmt.Errorf("write manifest: %w; reading it: %w", err, readErr)
 		case there.Same(m):

@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -44,25 +43,18 @@ func (p *Plan) explainInterruption(ctx context.Context, report *Report) error {
 func (p *Plan) addLastCheckpoint(ctx context.Context, report *Report, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listLimit)
 	defer cancel()
-	var found []checkpoints.Found
+	var catalog *runstore.Catalog
 	store, err := p.Opener.OpenStore(ctx, p.Job.How.Store)
 	if err == nil {
 		defer store.Close()
-		found, err = checkpoints.List(ctx, store, "")
+		catalog, err = runstore.Read(ctx, store)
 	}
-	newest := slices.IndexFunc(found, func(f checkpoints.Found) bool {
-		if !f.Committed || path.Base(f.Dir) != f.Dir {
-			return false
-		}
-		origin, _ := checkpoints.ReadOrigin(ctx, store, f.Dir) // the store may also have other runs
-		return origin.RunNumber() == p.start.Origin.RunNumber()
-	})
 	switch {
 	case err != nil:
 		err = fmt.Errorf("%w; list checkpoints in %s: %w", cause, p.Job.How.Store, err)
-	case newest >= 0:
+	case catalog.Find(p.start.Origin) != nil:
 		err = fmt.Errorf("%w; the last checkpoint is in %s", cause, p.Job.How.Store)
-		dir := found[newest].Dir
+		dir := catalog.Find(p.start.Origin).Newest().Dir
 		if m, _, unread := checkpoints.ReadManifest(ctx, store, dir); unread != nil {
 			err = fmt.Errorf("%w; %w", err, unread)
 		} else {

@@ -7,22 +7,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/progress"
-	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Package backends decides from the store where a job starts. The directory of a local run only
 // records which command it belongs to, so that the files of two runs are never mixed.
-const (
-	originFile = ".origin" // the command's --resume and --fork; absent without them
-	runFile    = ".run"    // checkpoints.Origin.Run; absent before version 0.9
-)
+const originFile = ".origin" // the command's --resume and --fork; absent without them
 
 func describeOrigin(resume string, fork bool) string {
 	if resume == "" {
@@ -40,28 +34,17 @@ func (p *Plan) recordAttempt() (err error) {
 	default:
 		err = atomicfile.WriteFile(path, []byte(describeOrigin(cmp.Or(p.Names.ResumeName, p.Resume), p.Fork)), 0o666)
 	}
-	return cmp.Or(err, atomicfile.WriteFile(filepath.Join(p.Dir, runFile), fmt.Appendln(nil, p.start.Origin.RunNumber()), 0o666))
+	return cmp.Or(err, backends.RecordStart(p.Dir, p.Job, p.start))
 }
 
 // readAttempt returns the run in Dir if it began with the same --resume and --fork, or nil.
 func (o *Options) readAttempt() *backends.Attempt {
-	read := func(name string) string {
-		// ClaimDir refuses a directory with other files.
-		text, _ := os.ReadFile(filepath.Join(o.Dir, name))
-		return string(text)
-	}
-	before, err := job.FromCanonical([]byte(strings.TrimSpace(read(backends.RunJob))))
+	recorded, _ := os.ReadFile(filepath.Join(o.Dir, originFile))
 	spellings := []string{describeOrigin(o.Resume, o.Fork), describeOrigin(cmp.Or(o.Names.ResumeName, o.Resume), o.Fork)}
-	// The directory of a checkpoint has a job too.
-	if err != nil || read(checkpoints.ManifestName) != "" || !slices.Contains(spellings, read(originFile)) {
-		return nil
+	if !slices.Contains(spellings, string(recorded)) {
+		return nil // claimDir refuses a directory with other files
 	}
-	run, _ := strconv.Atoi(strings.TrimSpace(read(runFile)))
-	a := &backends.Attempt{Dir: o.Dir, What: before.What, Store: filepath.Join(o.Dir, backends.RunStore), Run: max(run, checkpoints.FirstRun)}
-	if _, err := os.Stat(a.Store); err != nil { // else the directory may have moved
-		a.Store = before.How.Store
-	}
-	return a
+	return backends.ReadAttempt(o.Dir)
 }
 
 // requestStart describes the options to package backends.
@@ -124,7 +107,7 @@ func isUnused(ctx context.Context, opener backends.Opener, dir string) bool {
 			has, err := opener.HasCheckpoint(ctx, filepath.Join(dir, name))
 			return !has && err == nil
 		}
-		return name == lockFile || name == originFile || name == runFile
+		return name == lockFile || name == originFile || name == backends.RunNumber || name == backends.RunHistory
 	}
 	return len(names) == 0 || slices.Contains(names, lockFile) && len(slices.DeleteFunc(names, isEarly)) == 0
 }

@@ -81,6 +81,8 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		if r.report.Error, state = err.Error(), "failed"; ctx.Err() != nil {
 			state = "cancelled"
 		}
+	} else if err := backends.RecordResult(p.Dir, r.report.Checkpoint); err != nil {
+		p.Show.Note(err.Error()) // the store records the result too
 	}
 	if p.Job.What.HasProgram() && ctx.Err() == nil {
 		// After an error the page has fewer curves.

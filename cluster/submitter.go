@@ -181,6 +181,7 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 	// without its sources.
 	if IsNamed(spec.How.Store) && (r.Resume != "" || start.run != "" || spec.What.Program.Stream) {
 		r.Store = spec.How.Store
+		r.KeyRun = s.findKeyRun(ctx, key, spec.How.Store)
 	}
 	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
 	impatient, unopened := s.Opener, spec
@@ -215,7 +216,7 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 			return nil, err
 		}
 	}
-	if spec.What.Program.Stream && (backends.DescribeProgram(m).NeedsParts() || s.hasJob(ctx, key)) {
+	if spec.What.Program.Stream && (backends.DescribeProgram(m).NeedsParts() || s.findJob(ctx, key) != nil) {
 		// Only a worker writes to the store. And a retry has the parts of the first submission.
 		return s.leaveToWorker(ctx, unopened)
 	}
@@ -242,16 +243,27 @@ func (s *Submitter) mayContinue(ctx context.Context, spec job.Spec) bool {
 	return has
 }
 
-// hasJob tells whether the coordinators have a job under a key.
-func (s *Submitter) hasJob(ctx context.Context, key string) bool {
+// findJob returns the job that the coordinators have under a key, or nil.
+func (s *Submitter) findJob(ctx context.Context, key string) *rpcpb.JobInfo {
 	if key == "" {
-		return false
+		return nil
 	}
 	cl, err := s.Client()
-	if err == nil {
-		_, err = cl.Get(ctx, key)
+	if err != nil {
+		return nil
 	}
-	return err == nil
+	j, _ := cl.Get(ctx, key) // the submission reports an error
+	return j
+}
+
+// findKeyRun returns backends.StartRequest.KeyRun. Another person's job may have the key too, in
+// another store.
+func (s *Submitter) findKeyRun(ctx context.Context, key, storeURL string) int {
+	j := s.findJob(ctx, key)
+	if spec, err := job.FromCanonical(j.GetSpec()); err != nil || spec.How.Store != storeURL {
+		return 0
+	}
+	return int(j.Run)
 }
 
 // leaveToWorker returns the request for a job that a worker has to complete.

@@ -95,7 +95,7 @@ func (l *leadership) sendToMembers(j *logpb.Job, m *rpcpb.AttachResponse) {
 // nil.
 func (l *leadership) committedCheckpoint(job string, step int64) *logpb.Checkpoint {
 	for _, c := range l.c.fsm.View().Job(job).GetCheckpoints() {
-		if c.Step == step && c.Refused == "" {
+		if c.Step == step && c.Refused == "" && !c.Inherited {
 			return c
 		}
 	}
@@ -213,7 +213,7 @@ func (l *leadership) commitManifest(j *logpb.Job, m *rpcpb.ManifestWritten, fina
 		return l.failJob(j.Id, m.Generation, history.FailedEvaluation(cp.Step, why))
 	}
 	if c := l.committedCheckpoint(j.Id, cp.Step); c != nil {
-		l.sendToMembers(j, newCommitted(r.Job, c, l.listDeletable(r.Job, r.Retire)))
+		l.sendToMembers(j, newCommitted(r.Job, c, l.listDeletable(r)))
 	}
 	return nil
 }
@@ -274,7 +274,7 @@ func (l *leadership) onCheckpointUnusable(sess *session, m *rpcpb.CheckpointUnus
 		return nil
 	}
 	dir := path.Base(strings.TrimRight(m.ResumeUrl, "/"))
-	ours := slices.ContainsFunc(j.Checkpoints, func(c *logpb.Checkpoint) bool {
+	ours := slices.ContainsFunc(state.ListCheckpoints(j), func(c *logpb.Checkpoint) bool {
 		return state.CheckpointURL(j, c) == m.ResumeUrl
 	})
 	if !ours {

@@ -20,8 +20,6 @@ type partsOfGeneration struct {
 	contradictions int                                      // since the last commit
 	failures       int                                      // reports of failed writes
 	evaluated      map[int64]bool                           // steps whose evaluation has ended
-	// directories of earlier submissions that rank 0 deletes
-	outdated map[string]bool
 }
 
 // maxStepsInFlight bounds the unfinished checkpoints of a job. A member writes one at a time, and
@@ -33,7 +31,6 @@ func (l *leadership) partsOf(j *logpb.Job) *partsOfGeneration {
 	if now := state.Current(j).Number; g == nil || g.generation != now {
 		g = &partsOfGeneration{
 			generation: now, steps: map[int64]map[string]*rpcpb.PartsWritten{}, evaluated: map[int64]bool{},
-			outdated: map[string]bool{},
 		}
 		l.trackJob(j.Id).parts = g
 	}

@@ -79,7 +79,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	if m := j.Metric; m != nil {
 		i.Metric = &rpcpb.Metric{Name: m.Name, Lowest: m.Lowest, Guessed: m.Guessed}
 	}
-	if c := l.findBest(j); c != nil {
+	if c := state.BestCheckpoint(j); c != nil {
 		i.Best = describeCheckpoint(c)
 	}
 	// A resumed job may have a better checkpoint than all its own evaluations.

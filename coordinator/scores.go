@@ -14,7 +14,7 @@ func (l *leadership) onRepeatedEvaluation(j *logpb.Job, step int64, e *rpcpb.Eva
 	if e == nil || e.JobId != j.Id || e.Step != step || l.partsOf(j).evaluated[step] {
 		return nil
 	}
-	if e.Generation != state.Current(j).Number && hasEvaluation(j, step) {
+	if e.Generation != state.Current(j).Number && state.HasEvaluation(j, step) {
 		return nil
 	}
 	return l.onEvaluated(j, e)
@@ -30,7 +30,7 @@ func logMetric(m *rpcpb.Metric) *logpb.Metric {
 
 // onEvaluated records the score, which retention uses to choose the checkpoints to keep.
 func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
-	if l.partsOf(j).evaluated[m.Step] = true; m.Resent && hasEvaluation(j, m.Step) {
+	if l.partsOf(j).evaluated[m.Step] = true; m.Resent && state.HasEvaluation(j, m.Step) {
 		return nil
 	}
 	var metric *logpb.Metric
@@ -66,7 +66,7 @@ func listUnscored(j *logpb.Job) (unscored []*rpcpb.CheckpointInfo) {
 	every := findRankedPeriod(j)
 	for _, c := range state.ListRanked(j) {
 		isDue := every > 0 && c.Step > 0 && c.Step%every == 0 && (c.Found || c.Generation > 0)
-		if isDue && c.Score == nil && c.Refused == "" && !hasEvaluation(j, c.Step) {
+		if isDue && c.Score == nil && c.Refused == "" && !state.HasEvaluation(j, c.Step) {
 			unscored = append(unscored, describeCheckpoint(c))
 		}
 	}
@@ -79,7 +79,7 @@ func listScored(j *logpb.Job) (scored []*rpcpb.CheckpointInfo, _ *rpcpb.Metric) 
 	if m == nil {
 		return nil, nil
 	}
-	for _, c := range j.Checkpoints {
+	for _, c := range state.ListCheckpoints(j) {
 		if c.Score != nil {
 			scored = append(scored, &rpcpb.CheckpointInfo{Step: c.Step, Score: c.Score})
 		}

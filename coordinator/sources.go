@@ -87,6 +87,11 @@ func (l *leadership) holdNewest(person, run string, named *logpb.Job) (url strin
 		}
 		return url
 	})
+	// A store with other runs may mean one of those, which only a reader of the store can tell.
+	origin, err := checkpoints.DecodeOrigin(j.Start.GetOrigin())
+	if named == nil && err == nil && (origin.Run > checkpoints.FirstRun || len(origin.Kept) > 0) {
+		return ""
+	}
 	return url
 }
 

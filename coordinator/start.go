@@ -86,7 +86,7 @@ func newStartRequest(j *logpb.Job) *rpcpb.StartRequest {
 	if !s.GetPending() {
 		return nil
 	}
-	return &rpcpb.StartRequest{ResumeName: s.ResumeName, StartName: s.StartName, FromScratch: s.FromScratch, Key: j.Key}
+	return &rpcpb.StartRequest{ResumeName: s.ResumeName, StartName: s.StartName, FromScratch: s.FromScratch, Key: j.Key, Continues: s.Continues}
 }
 
 // onStartChosen records where a worker has found that a job starts.

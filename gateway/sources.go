@@ -59,6 +59,7 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 		return name, nil
 	}
 	run, isBest := strings.CutSuffix(name, "/"+api.BestName)
+	run, step, isStep := api.CutStep(run)
 	id, dir := client.SplitName(run)
 	j, err := s.Get(ctx, id)
 	if status.Code(err) == codes.NotFound {
@@ -77,6 +78,12 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 			return "", refuseValue(field, name, "a job with a best checkpoint: "+err.Error())
 		}
 		dir = "/" + dir
+	} else if isStep {
+		recorded := client.FindCheckpoint(j, step)
+		if recorded == nil {
+			return "", refuseValue(field, name, "a step of which the job has a checkpoint")
+		}
+		dir = "/" + recorded.Directory
 	} else if dir == "" {
 		source := &rpcpb.Source{Run: store.URL()}
 		source.Checkpoint, err = s.ChooseCheckpoint(ctx, b.key, source.Run, j.Id)

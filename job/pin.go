@@ -23,6 +23,8 @@ type StartNames struct {
 	ResumeName, StartName string
 	Key                   string // of a submitted job
 	FromScratch           bool   // begin a new run, whatever the store has
+	// Continues says that whoever opened the job has found an earlier attempt to resume.
+	Continues bool
 }
 
 // Pin is what a job lacks if its submitter cannot read the data. The first worker finds it out.

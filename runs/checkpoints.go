@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -24,23 +25,57 @@ type ListedCheckpoint struct {
 	Written     time.Time       `json:"written,omitzero"`
 	Directory   string          `json:"directory"`
 	Error       string          `json:"error,omitempty"` // says why the manifest is unreadable
+
+	// Runs are the numbers of the store's runs that have written the checkpoint.
+	Runs []int `json:"runs,omitempty"`
+	// Only the checkpoints of the named run have a metric, and one of them is its best.
+	Metric string   `json:"metric,omitempty"`
+	Value  *float64 `json:"value,omitempty"`
+	Best   bool     `json:"best,omitempty"`
 }
 
-// ListCheckpoints reads the manifests of a run, newest step first.
+// ListCheckpoints reads the manifests in the store of a run, newest step first. The checkpoints of
+// the store's other runs come last.
 func ListCheckpoints(ctx context.Context, opener backends.Opener, runURL string) ([]ListedCheckpoint, error) {
-	store, dir, err := opener.OpenRun(ctx, runURL)
+	return ListRunCheckpoints(ctx, opener, runURL, 0)
+}
+
+// ListRunCheckpoints is ListCheckpoints for a caller that knows the run's number in its store.
+func ListRunCheckpoints(ctx context.Context, opener backends.Opener, runURL string, number int) ([]ListedCheckpoint, error) {
+	warn := opener.Warn
+	if number != 0 {
+		warn = nil // what the store's own name means does not matter
+	}
+	run, err := opener.FindRun(ctx, runURL, warn)
 	if err != nil {
 		return nil, err
 	}
-	defer store.Close()
-	if checkpoints.IsDir(dir) { // it stands among the others of its run, unlike a renamed copy
-		dir = ""
+	defer run.Store.Close()
+	run.SelectNumber(number)
+	stored, writers := run.ListStored()
+	list, err := listManifests(ctx, run.Store, stored)
+	if err != nil {
+		return nil, err
 	}
-	return listManifests(ctx, store, dir, opener.Warn)
+	byDirectory := map[string]*ListedCheckpoint{}
+	for i, c := range list {
+		list[i].Runs = writers[c.Directory]
+		byDirectory[c.Directory] = &list[i]
+	}
+	ranked, _, _ := run.ListBest(ctx) // many jobs have no metric
+	for place, r := range ranked {
+		c := byDirectory[r.Dir]
+		c.Metric = r.Metric
+		c.Best = place == 0
+		if !math.IsInf(r.Value, 0) && !math.IsNaN(r.Value) { // JSON has no such numbers
+			c.Value = &r.Value
+		}
+	}
+	return list, nil
 }
 
-func listManifests(ctx context.Context, store checkpoints.Store, dir string, warn io.Writer) ([]ListedCheckpoint, error) {
-	found, err := findCommitted(ctx, store, dir, warn)
+func listManifests(ctx context.Context, store checkpoints.Store, found []checkpoints.Found) ([]ListedCheckpoint, error) {
+	found, err := selectCommitted(store, found)
 	if err != nil {
 		return nil, err
 	}
@@ -64,13 +99,8 @@ func listManifests(ctx context.Context, store checkpoints.Store, dir string, war
 	return list, nil
 }
 
-// findCommitted lists the checkpoints that have a manifest, newest first. An empty list is an
-// error.
-func findCommitted(ctx context.Context, store checkpoints.Store, dir string, warn io.Writer) ([]checkpoints.Found, error) {
-	found, err := backends.ListRun(ctx, store, dir, warn)
-	if err != nil {
-		return nil, backends.WithStoreCode(fmt.Errorf("run %s: %w", store.URL(), err))
-	}
+// selectCommitted returns the checkpoints that have a manifest. An empty list is an error.
+func selectCommitted(store checkpoints.Store, found []checkpoints.Found) ([]checkpoints.Found, error) {
 	found = slices.DeleteFunc(found, func(f checkpoints.Found) bool { return !f.Committed })
 	if len(found) == 0 {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("no checkpoint under %s", store.URL()))
@@ -82,12 +112,13 @@ func findCommitted(ctx context.Context, store checkpoints.Store, dir string, war
 // newest checkpoint, or all. Undamaged checkpoints are listed on out. The error names all damaged
 // ones.
 func VerifyCheckpoints(ctx context.Context, opener backends.Opener, runURL string, all bool, out io.Writer) error {
-	store, dir, err := opener.OpenRun(ctx, runURL)
+	run, err := opener.FindRun(ctx, runURL, opener.Warn)
 	if err != nil {
 		return err
 	}
+	store := run.Store
 	defer store.Close()
-	found, err := findCommitted(ctx, store, dir, opener.Warn)
+	found, err := selectCommitted(store, run.Checkpoints)
 	if err != nil {
 		return err
 	}

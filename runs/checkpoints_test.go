@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -39,7 +40,7 @@ func TestListSilentStore(t *testing.T) {
 	_, err := checkpoints.Write(t.Context(), store, "", checkpoints.Start(1, nil), []byte("{}"), checkpoints.Manifest{})
 	noError(t, err)
 	store.Refuse("open", checkpoints.ErrUnavailable)
-	if list, err := listManifests(t.Context(), store, "", nil); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
+	if list, err := ListCheckpoints(t.Context(), backends.Opener{Relayed: store}, store.URL()); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
 		t.Errorf("%+v, %v; want exit code %d", list, err, exitcode.Unreachable)
 	}
 }

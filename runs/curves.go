@@ -19,13 +19,22 @@ func ReadCurves(ctx context.Context, opener backends.Opener, runURL string) ([]c
 	return ReadRunCurves(ctx, opener, runURL, 0)
 }
 
-// ReadRunCurves is ReadCurves for a caller that knows the run's number in its store. 0: unknown.
+// ReadRunCurves is ReadCurves for a caller that knows the run's number in its store. With 0, it
+// reads the run that the name means.
 func ReadRunCurves(ctx context.Context, opener backends.Opener, runURL string, run int) ([]curves.Series, error) {
 	store, _, err := opener.OpenRun(ctx, runURL)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
+	if run == 0 {
+		named, err := opener.FindRun(ctx, runURL, nil)
+		if err != nil {
+			return nil, err
+		}
+		defer named.Store.Close()
+		run = named.Number
+	}
 	list, err := curves.ReadRun(ctx, store, run)
 	if err != nil && !errors.Is(err, checkpoints.ErrCorrupt) || len(list) > 0 {
 		return list, backends.WithStoreCode(err)

@@ -143,7 +143,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 	var first *backends.Checkpoint
 	if p.model != "" {
 		next.model = &modelSource{
-			opener: e.opener, flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
+			opener: e.opener.Following(e.warn), flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
 			serving: e.current != nil, embeddings: o.Embeddings, score: o.Score,
 		}
 		if first, err = next.model.readNewest(ctx); err != nil {
@@ -169,7 +169,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 		}
 	}
 	if p.ranker != "" {
-		next.ranker = &modelSource{opener: e.opener, flag: "ranker", runURL: p.ranker, data: next.Data, ranker: true, warn: e.warn}
+		next.ranker = &modelSource{opener: e.opener.Following(e.warn), flag: "ranker", runURL: p.ranker, data: next.Data, ranker: true, warn: e.warn}
 		next.Ranker, err = next.ranker.loadFirst(ctx)
 	}
 	return next, err

@@ -67,16 +67,12 @@ func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
 
 // findNewest returns the directory of the newest checkpoint of the run.
 func findNewest(ctx context.Context, opener backends.Opener, runURL string) (string, error) {
-	store, dir, err := opener.OpenRun(ctx, runURL)
+	run, err := opener.FindRun(ctx, runURL, nil) // loading the checkpoint warns
 	if err != nil {
 		return "", err
 	}
-	defer store.Close()
-	all, err := backends.ListRun(ctx, store, dir, nil) // loading the checkpoint warns
-	if err != nil {
-		return "", backends.WithStoreCode(err)
-	}
-	for _, c := range all {
+	defer run.Store.Close()
+	for _, c := range run.Checkpoints {
 		if c.Committed {
 			return c.Dir, nil
 		}

@@ -2,11 +2,11 @@ package runs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -57,19 +57,20 @@ func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Sum
 
 // SummarizeRun is Summarize with the curves of the run that has a number in its store. 0: unknown.
 func SummarizeRun(ctx context.Context, opener backends.Opener, runURL string, run int) (*Summary, error) {
-	store, dir, err := opener.OpenRun(ctx, runURL)
+	named, err := opener.FindRun(ctx, runURL, opener.Warn)
 	if err != nil {
 		return nil, err
 	}
+	store := named.Store
 	defer store.Close()
 	s := &Summary{Run: runURL, Store: store.URL(), What: map[string]any{}, Scores: map[string]Estimate{}}
 	var damage error
-	if s.Curves, err = ReadRunCurves(ctx, opener, runURL, run); errors.Is(err, checkpoints.ErrCorrupt) {
+	if s.Curves, err = ReadRunCurves(ctx, opener, runURL, cmp.Or(run, named.Number)); errors.Is(err, checkpoints.ErrCorrupt) {
 		damage = err
 	} else if err != nil {
 		return nil, err
 	}
-	if err := s.readCheckpoint(ctx, store, dir, opener.Warn); err != nil {
+	if err := s.readCheckpoint(ctx, store, named.Checkpoints); err != nil {
 		return nil, backends.WithStoreCode(err)
 	}
 	if len(s.What) == 0 && backends.IsLocal(runURL) { // no checkpoint yet
@@ -113,13 +114,8 @@ func (s *Summary) ShowAs(spec []byte) {
 	s.readWhat(spec)
 }
 
-// readCheckpoint reads the manifest and the job of the checkpoint in a directory, or else of the
-// newest one, if there is one.
-func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, dir string, warn io.Writer) error {
-	found, err := backends.ListRun(ctx, store, dir, warn)
-	if err != nil {
-		return err
-	}
+// readCheckpoint reads the manifest and the job of the first intact checkpoint, if there is one.
+func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, found []checkpoints.Found) error {
 	for _, f := range found {
 		m, _, err := checkpoints.ReadManifest(ctx, store, f.Dir)
 		if checkpoints.IsDamage(err) {

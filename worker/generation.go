@@ -96,6 +96,7 @@ func (g *generation) newSaver(ctx context.Context, gang saver.Gang) *saver.Saver
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},
 		Annotate:   g.origins.writeOrigin,
+		Retire:     newRetire(g.origins.origin, a.cfg.Log.With("job", as.JobId)),
 		Inputs:     func() json.RawMessage { return g.replica.source.Model().Inputs },
 		AddResults: g.addResults, Evaluated: g.evaluator.findReport, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
 		Asked: g.evaluator.recordScores, Ranked: g.evaluator.offerStored, Missed: g.noteUnshared, LacksLeader: a.lacksLeader, IsLeaving: a.draining.Load,

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"math"
 	"path"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -59,7 +61,7 @@ func readStartNames(r *rpcpb.StartRequest) *job.StartNames {
 	if r == nil {
 		return nil
 	}
-	return &job.StartNames{ResumeName: r.ResumeName, StartName: r.StartName, Key: r.Key, FromScratch: r.FromScratch}
+	return &job.StartNames{ResumeName: r.ResumeName, StartName: r.StartName, Key: r.Key, FromScratch: r.FromScratch, Continues: r.Continues}
 }
 
 // originWriter adds the origin of the run to a generation's checkpoints.
@@ -78,6 +80,17 @@ func (w *originWriter) writeOrigin(ctx context.Context, store checkpoints.Store,
 		origin.End = w.end.Load()
 	}
 	return checkpoints.WriteOrigin(ctx, store, dir, origin)
+}
+
+// newRetire returns saver.Config.Retire for a job's run. The function outlives its generation.
+func newRetire(origin *checkpoints.Origin, log *slog.Logger) func(context.Context, checkpoints.Store, string) error {
+	return func(ctx context.Context, store checkpoints.Store, dir string) error {
+		whyKept, err := runstore.Retire(ctx, store, dir, origin)
+		if whyKept != "" {
+			log.Info("retention keeps a checkpoint", "directory", dir, "reason", whyKept)
+		}
+		return err
+	}
 }
 
 // recordEnd keeps the result of a replica that has reached the job's last step.

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -28,23 +31,49 @@ func checkpointList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list RUN", Short: "List the checkpoints of a run",
+		Long: `
+A store can hold several runs. The checkpoints of the named run come first, with the
+value of its metric. The column RUN shows which runs have written each checkpoint.`,
 		Example: "  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint list s3://bucket/run --json",
 	}
 	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
-		list, err := runs.ListCheckpoints(cmd.Context(), run.opener, run.url)
+		list, err := runs.ListRunCheckpoints(cmd.Context(), run.opener, run.url, int(run.job.GetRun()))
 		if err != nil {
 			return err
 		}
-		const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tDIRECTORY"
+		const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tRUN\tMETRIC\tDIRECTORY"
 		return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.ListedCheckpoint) string {
 			if c.Error != "" {
-				return fmt.Sprintf("%d\t-\t-\t-\t-\t-\t%s (%s)", c.Step, c.Directory, c.Error)
+				return fmt.Sprintf("%d\t-\t-\t-\t-\t-\t%s\t-\t%s (%s)", c.Step, formatRuns(c.Runs), c.Directory, c.Error)
 			}
-			return fmt.Sprintf("%d\t%s\t%s\t%.1f MiB\t%d\t%s\t%s", c.Step, c.StateDigest, c.JobDigest,
-				float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), c.Directory)
+			return fmt.Sprintf("%d\t%s\t%s\t%.1f MiB\t%d\t%s\t%s\t%s\t%s", c.Step, c.StateDigest, c.JobDigest,
+				float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), formatRuns(c.Runs), formatScore(c), c.Directory)
 		})
 	})
 	return addJSONSwitch(cmd, &asJSON)
+}
+
+// formatRuns lists the numbers of some runs. A nightly job may have added hundreds.
+func formatRuns(numbers []int) string {
+	if len(numbers) > 3 {
+		return fmt.Sprintf("%d,...,%d", numbers[0], numbers[len(numbers)-1])
+	}
+	var words []string
+	for _, n := range numbers {
+		words = append(words, strconv.Itoa(n))
+	}
+	return cmp.Or(strings.Join(words, ","), "-")
+}
+
+func formatScore(c runs.ListedCheckpoint) string {
+	if c.Value == nil {
+		return "-"
+	}
+	text := fmt.Sprintf("%s %.6g", printable.Escape(c.Metric), *c.Value)
+	if c.Best {
+		text += " (best)"
+	}
+	return text
 }
 
 // addRunE gives a command its RunE, which calls do with the run that the argument names, and the

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/cluster"
@@ -116,6 +117,9 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	if parent, isBest := strings.CutSuffix(name, "/"+api.BestName); isBest {
 		return c.findBest(ctx, parent)
 	}
+	if parent, step, isStep := api.CutStep(name); isStep && !mayExist(ctx, name, parent) {
+		return c.findStep(ctx, parent, step)
+	}
 	run := foundRun{url: name, opener: opener}
 	if name == "" || place.IsAbsolute(name) {
 		return run, nil
@@ -173,14 +177,41 @@ func (c *connection) findBest(ctx context.Context, name string) (foundRun, error
 		run.url = backends.JoinURL(run.url, dir)
 		return run, nil
 	}
-	store, _, err := run.opener.OpenRun(ctx, run.url)
+	named, err := run.opener.FindRun(ctx, run.url, stderr)
 	if err != nil {
 		return run, err
 	}
-	defer store.Close()
-	dir, notes, err := backends.FindBest(ctx, store)
+	defer named.Store.Close()
+	ranked, notes, err := named.ListBest(ctx)
+	if err != nil {
+		return run, err
+	}
 	printNotes(stderr, notes)
-	run.url = backends.JoinURL(store.URL(), dir)
+	run.url = backends.JoinURL(named.Store.URL(), ranked[0].Dir)
+	return run, nil
+}
+
+// findStep is findRun for a step of a run, whose directory was given without its hash.
+func (c *connection) findStep(ctx context.Context, name string, step int64) (foundRun, error) {
+	run, err := c.findExistingRun(ctx, name)
+	if err != nil {
+		return run, err
+	}
+	if run.job != nil {
+		recorded := client.FindCheckpoint(run.job, step)
+		if recorded == nil {
+			return run, exitcode.With(exitcode.Input, fmt.Errorf("job %s has no checkpoint of step %d on record", run.job.Id, step))
+		}
+		run.url = backends.JoinURL(run.url, recorded.Directory)
+		return run, nil
+	}
+	named, err := run.opener.FindRun(ctx, run.url, nil)
+	if err != nil {
+		return run, err
+	}
+	defer named.Store.Close()
+	dir, err := named.FindStep(ringleader.Step(step))
+	run.url = backends.JoinURL(named.Store.URL(), dir)
 	return run, err
 }
 
@@ -288,4 +319,14 @@ func countFiles(ctx context.Context, storeURL string) (int, error) {
 	defer store.Close()
 	files, err := store.List(ctx, "")
 	return len(files), err
+}
+
+// mayExist reports whether a place has files, or lies where this machine cannot tell and a worker
+// may. A copy of a checkpoint can have any name.
+func mayExist(ctx context.Context, name, parent string) bool {
+	if files, _ := countFiles(ctx, name); files > 0 {
+		return true
+	}
+	files, _ := countFiles(ctx, parent)
+	return files == 0 && place.IsAbsolute(name)
 }

@@ -22,6 +22,7 @@ func jobLogs() *cobra.Command {
 	var cluster clusterFlags
 	var only string
 	var follow, asJSON bool
+	var allRuns bool
 	cmd := &cobra.Command{
 		Use: "logs RUN", Short: "Show what the workers of a job have logged",
 		Long: `
@@ -46,7 +47,10 @@ generation. With --follow, the job's step and loss go to standard error.`,
 				hasEnded = coordinators.followJob(cmd.Context(), run.job, cmd.ErrOrStderr())
 			}
 			printLine := chooseLineFormat(cmd.OutOrStdout(), asJSON)
-			reader := runlog.Reader{Only: ringleader.WorkerID(only), Run: int(run.job.GetRun())}
+			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
+			if !allRuns {
+				reader.Run = run.chooseLogged(cmd.Context())
+			}
 			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }
 			err = runlog.Follow(cmd.Context(), readNew, hasEnded, func(lines []runlog.Line) error {
 				for _, l := range lines {
@@ -66,6 +70,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 		},
 	}
 	cmd.Flags().StringVar(&only, "worker", "", "NAME: lines of this worker only")
+	cmd.Flags().BoolVar(&allRuns, "all-runs", false, "also show the lines of the other runs in the same store")
 	cmd.Flags().BoolVar(&follow, "follow", false, "show new lines until the job ends, or until Ctrl-C if RUN is not a job")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print each line as JSON")
 	cluster.registerFlags(cmd)
@@ -110,4 +115,21 @@ func (c *connection) followJob(ctx context.Context, followed *rpcpb.JobInfo, w i
 		}
 		return j.EndedMs != 0, nil
 	}
+}
+
+// chooseLogged returns the number of the run whose log a name means, or 0 for all runs. A directory
+// means its last run even if that has no checkpoint, since only the log says why.
+func (r foundRun) chooseLogged(ctx context.Context) int {
+	if r.job != nil {
+		return int(r.job.Run)
+	}
+	if last := backends.FindLastTrained(r.url); last != 0 {
+		return last
+	}
+	named, err := r.opener.FindRun(ctx, r.url, stderr)
+	if err != nil {
+		return 0 // reading the log reports it
+	}
+	defer named.Store.Close()
+	return named.Number
 }

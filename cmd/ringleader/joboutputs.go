@@ -25,6 +25,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/runs"
 )
 
 func jobOutputs() *cobra.Command {
@@ -64,7 +65,8 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 				return backends.WithStoreCode(err)
 			}
 			if run.job == nil && len(files) > 0 {
-				all, _ := curves.Read(ctx, store) // the outputs do not need them
+				// The outputs do not need the curves.
+				all, _ := runs.ReadRunCurves(ctx, run.opener, run.url, int(run.job.GetRun()))
 				noteUnevaluated(cmd.ErrOrStderr(), args[0], all)
 			}
 			if files, err = selectOutputs(files, only); err != nil {

@@ -256,18 +256,18 @@ func (r *runFlags) listResult(cmd *cobra.Command, last string, step ringleader.S
 	result, urls := program.Result{Last: step}, map[ringleader.Step]string{}
 	if how.Checkpoint.Best != (job.Best{}) && checkpoints.IsDir(last) {
 		// A renamed copy has no others beside it.
-		store, _, err := opener.OpenRun(ctx, last)
+		run, err := opener.FindRun(ctx, last, nil)
 		if err != nil {
 			return result, err
 		}
-		defer store.Close()
-		ranked, notes, err := backends.ListBest(ctx, store)
+		defer run.Store.Close()
+		ranked, notes, err := run.ListBest(ctx)
 		if printNotes(cmd.ErrOrStderr(), notes); err != nil {
 			return result, err
 		}
 		// Which others the store has depends on the cluster.
 		for _, f := range ranked[:min(len(ranked), max(1, r.local.Job.CountBest()))] {
-			result.Best, urls[f.Step] = append(result.Best, f.Step), backends.JoinURL(store.URL(), f.Dir)
+			result.Best, urls[f.Step] = append(result.Best, f.Step), backends.JoinURL(run.Store.URL(), f.Dir)
 			// JSON has no infinity.
 			result.Scores = append(result.Scores, max(-math.MaxFloat64, min(f.Value, math.MaxFloat64)))
 		}

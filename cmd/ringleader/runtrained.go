@@ -21,7 +21,9 @@ func (r *runFlags) findTrained(ctx context.Context) (*backends.Checkpoint, error
 	if l.Resume == "" || l.Fork {
 		return nil, nil
 	}
-	c, err := opener.PeekCheckpoint(ctx, l.Resume)
+	resuming := opener
+	resuming.OwnStore = backends.FindAssignedStore(r.set)
+	c, err := resuming.PeekCheckpoint(ctx, l.Resume)
 	if err != nil {
 		return nil, nil // opening the job reports that, unless an earlier attempt continues
 	}

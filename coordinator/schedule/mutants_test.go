@@ -1,15 +1,15 @@
 package schedule
 
 import (
-	"encoding/json"
 	"flag"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/overlays"
 )
 
 var runMutants = flag.Bool("mutants", false, "build the scheduler without each rule, and play random clusters until a property fails")
@@ -77,7 +77,7 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 			if !*runMutants {
 				return
 			}
-			overlay := writeOverlay(t, m.file, strings.Replace(string(source), m.with, m.without, 1))
+			overlay := overlays.Write(t, m.file, strings.Replace(string(source), m.with, m.without, 1))
 			test := "^TestProperties$"
 			if strings.HasPrefix(m.property, "pool: ") {
 				test = "^TestPropertiesOfPools$"
@@ -91,17 +91,4 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 			}
 		})
 	}
-}
-
-// writeOverlay returns a file for go's flag -overlay, which replaces the content of a source file.
-func writeOverlay(t *testing.T, file, content string) string {
-	dir := t.TempDir()
-	replaced, overlay := filepath.Join(dir, file), filepath.Join(dir, "overlay.json")
-	text, err := json.Marshal(map[string]any{"Replace": map[string]string{file: replaced}})
-	for _, err := range []error{err, os.WriteFile(replaced, []byte(content), 0o600), os.WriteFile(overlay, text, 0o600)} {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	return overlay
 }

@@ -63,7 +63,7 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 	case *logpb.Command_DataPinned:
 		return s.editJob(c.DataPinned.JobId, func(j *logpb.Job, r *Result) error { return s.pinData(j, r, at, c.DataPinned) })
 	case *logpb.Command_StartChosen:
-		return s.editJob(c.StartChosen.JobId, func(j *logpb.Job, r *Result) error { return recordStart(j, r, c.StartChosen) })
+		return s.editJob(c.StartChosen.JobId, func(j *logpb.Job, r *Result) error { return s.recordStart(j, r, c.StartChosen) })
 	case *logpb.Command_JobRetried:
 		return s.editJob(c.JobRetried.JobId, func(j *logpb.Job, r *Result) error {
 			return s.retryJob(j, r, at, c.JobRetried.Person)
@@ -92,7 +92,7 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		})
 	case *logpb.Command_CheckpointCommitted:
 		return s.editJob(c.CheckpointCommitted.JobId, func(j *logpb.Job, r *Result) error {
-			return commitCheckpoint(j, r, at, c.CheckpointCommitted)
+			return s.commitCheckpoint(j, r, at, c.CheckpointCommitted)
 		})
 	case *logpb.Command_CheckpointRefused:
 		return s.editJob(c.CheckpointRefused.JobId, func(j *logpb.Job, r *Result) error {
@@ -112,6 +112,7 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		return s.editJob(c.JobFailed.JobId, func(j *logpb.Job, r *Result) error { return failJob(j, r, at, c.JobFailed) })
 	case *logpb.Command_JobEvaluated:
 		return s.editJob(c.JobEvaluated.JobId, func(j *logpb.Job, _ *Result) error {
+			s.markEvaluated(j, c.JobEvaluated.Detail)
 			return recordScore(j, at, c.JobEvaluated)
 		})
 	case *logpb.Command_RetentionApplied:
@@ -141,6 +142,7 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		return s.endDeletion(c.DeletionEnded)
 	case *logpb.Command_JobNoted:
 		return s.editJob(c.JobNoted.JobId, func(j *logpb.Job, _ *Result) error {
+			s.markEvaluated(j, c.JobNoted.Detail)
 			addEvent(j, at, lineOf(c.JobNoted.Detail, c.JobNoted.Text))
 			return nil
 		})

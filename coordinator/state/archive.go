@@ -85,12 +85,12 @@ func Archived(j *logpb.Job) *logpb.Job {
 	return a
 }
 
-// ListCheckpoints returns the job's checkpoints by increasing step. Of an archived job it returns
-// the best and the newest one.
+// ListCheckpoints returns the job's own checkpoints by increasing step. Of an archived job it
+// returns the best and the newest one.
 func ListCheckpoints(j *logpb.Job) []*logpb.Checkpoint {
 	switch o := j.Outcome; {
 	case o.GetNewest() == nil:
-		return j.Checkpoints
+		return slices.DeleteFunc(slices.Clone(j.Checkpoints), (*logpb.Checkpoint).GetInherited)
 	case o.Best == nil || o.Best.Step == o.Newest.Step:
 		return []*logpb.Checkpoint{o.Newest}
 	default:

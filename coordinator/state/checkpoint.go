@@ -13,20 +13,21 @@ import (
 
 // commitCheckpoint records a checkpoint of the current generation, once. It refuses a second state
 // digest for the same step.
-func commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointCommitted) error {
+func (s *State) commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointCommitted) error {
 	cp := c.GetCheckpoint()
 	if cp.GetStep() < 0 || cp.GetDirectory() == "" || cp.GetStateDigest() == "" {
 		return fmt.Errorf("commit checkpoint: %w: step %d, directory %q, state digest %q",
 			ErrInvalid, cp.GetStep(), cp.GetDirectory(), cp.GetStateDigest())
 	}
 	i, found := checkpointAt(j, cp.Step)
-	if found && j.Checkpoints[i].StateDigest != cp.StateDigest {
+	isOwn := found && !j.Checkpoints[i].Inherited
+	if isOwn && j.Checkpoints[i].StateDigest != cp.StateDigest {
 		return fmt.Errorf("commit checkpoint at step %d: %w: digest %s, committed before with %s",
 			cp.Step, ErrConflict, cp.StateDigest, j.Checkpoints[i].StateDigest)
 	}
 	// A repeated commit succeeds even if its generation has been replaced or the job has ended: the
 	// equal digest proves that the state is the same.
-	if found && (!cp.Final || j.Checkpoints[i].Final) && !c.Pause && j.Checkpoints[i].Refused == "" {
+	if isOwn && (!cp.Final || j.Checkpoints[i].Final) && !c.Pause && j.Checkpoints[i].Refused == "" {
 		r.Duplicate = true
 		r.Retire = listDeletable(j, c.InUse)
 		return nil
@@ -36,7 +37,7 @@ func commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointComm
 	}
 	cp = proto.CloneOf(cp)
 	cp.CommittedMs, cp.Refused, cp.Score = at.ms, "", takeScore(j, cp.Step)
-	isRepeated := found && j.Checkpoints[i].Refused == "" && j.Demand.Inherits
+	isRepeated := isOwn && j.Checkpoints[i].Refused == "" && j.Demand.Inherits
 	if found {
 		cp.Score = j.Checkpoints[i].Score
 		j.Checkpoints[i] = cp
@@ -48,6 +49,9 @@ func commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointComm
 		addEvent(j, at, history.Checkpoint(cp.Step, cp.Directory))
 	}
 	inheritCheckpoints(j, c.Inherited, c.InheritedMetric)
+	if s.view.logVersion >= RunsVersion && !cp.Nan {
+		joinRun(j)
+	}
 	retireCheckpoints(j, cp, c.InUse, c.Evaluating)
 	r.Retire = listDeletable(j, c.InUse)
 	endByCheckpoint(j, at, c)

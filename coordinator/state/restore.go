@@ -37,7 +37,8 @@ func adoptCheckpoints(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointsFou
 		return nil
 	}
 	known, reached := j.Checkpoints, max(j.ResumeStep, NewestCheckpoint(j).GetStep())
-	j.Checkpoints, j.Restored = nil, false
+	j.Checkpoints = slices.DeleteFunc(slices.Clone(known), func(cp *logpb.Checkpoint) bool { return !cp.Inherited })
+	j.Restored = false
 	for _, cp := range lastN(c.Checkpoints, MaxCheckpoints) {
 		i, taken := checkpointAt(j, cp.Step)
 		if taken || slices.ContainsFunc(j.Retired, func(r *logpb.Retired) bool { return r.Directory == cp.Directory }) {

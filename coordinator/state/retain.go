@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/internal/retention"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -62,32 +63,22 @@ func listDeletable(j *logpb.Job, inUse []string) (directories []string) {
 	return directories
 }
 
-// StepsToKeep returns which of the checkpoints, by increasing step, stay: the newest
-// keep_checkpoints good checkpoints and all between them, the checkpoints at multiples of
-// keep_every, and the keep_best checkpoints with the highest scores. The newest good checkpoint
-// therefore always stays. With keep_extremes, as many with the lowest scores stay.
+// StepsToKeep returns which of the checkpoints, by increasing step, stay by a job's settings.
 func StepsToKeep(d *logpb.Demand, all []*logpb.Checkpoint) map[int64]bool {
-	keep := map[int64]bool{}
-	good := 0
-	var scored []*logpb.Checkpoint
-	for _, c := range slices.Backward(all) {
-		keep[c.Step] = d.KeepCheckpoints <= 0 || good < int(d.KeepCheckpoints)
-		if c.Refused != "" {
-			continue
-		}
-		good++
-		keep[c.Step] = keep[c.Step] || d.KeepEvery > 0 && c.Step%d.KeepEvery == 0
-		if c.Score != nil {
-			scored = append(scored, c)
-		} else if c.Found && d.KeepBest > 0 { // its score is lost, and may be the best
-			keep[c.Step] = true
-		}
+	return readPolicy(d).Keep(describeRun(all))
+}
+
+func readPolicy(d *logpb.Demand) retention.Policy {
+	return retention.Policy{
+		Recent: int(d.GetKeepCheckpoints()), Every: d.GetKeepEvery(), Best: int(d.GetKeepBest()),
+		BothEnds: d.GetKeepExtremes(), LaterWinsTies: !d.GetInherits(),
 	}
-	slices.SortStableFunc(scored, func(a, b *logpb.Checkpoint) int { return compareCheckpoints(d, a, b) })
-	for i, c := range scored {
-		if n := int(d.KeepBest); i < n || d.KeepExtremes && i >= len(scored)-n {
-			keep[c.Step] = true
-		}
+}
+
+func describeRun(all []*logpb.Checkpoint) []retention.Checkpoint {
+	run := make([]retention.Checkpoint, len(all))
+	for i, c := range all {
+		run[i] = retention.Checkpoint{Step: c.Step, Score: c.Score, MayBeBest: c.Found, IsDamaged: c.Refused != ""}
 	}
-	return keep
+	return run
 }

@@ -8,48 +8,35 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ringleader-dev/ringleader/internal/best"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
 // A job with Demand.inherits follows three rules that earlier versions lack. Of equal scores the
-// earlier one is better. Retention ranks the checkpoints of a resumed run with the job's own, and
-// Job.inherited keeps listing those that it has deleted. And a committed checkpoint becomes final
-// without a second event.
-
-// compareScores orders the scores of a job, the best first. For a job that an earlier version has
-// admitted, the newer one of equal scores wins.
-func compareScores(d *logpb.Demand, a, b best.Scored) int {
-	if !d.GetInherits() {
-		a.Step, b.Step = b.Step, a.Step
-	}
-	return best.Compare(a, b)
-}
-
-// compareCheckpoints is compareScores for checkpoints that have a score.
-func compareCheckpoints(d *logpb.Demand, a, b *logpb.Checkpoint) int {
-	return compareScores(d, best.Scored{Step: a.Step, Score: a.GetScore()}, best.Scored{Step: b.Step, Score: b.GetScore()})
-}
+// earlier one is better. Retention ranks the checkpoints of a resumed run with the job's own. And
+// a committed checkpoint becomes final without a second event.
 
 // BestCheckpoint returns the checkpoint that keep_best keeps first, or nil if none has a score.
 // It considers those that the job has inherited, and the further ones that are given.
-func BestCheckpoint(j *logpb.Job, inherited ...*logpb.Checkpoint) (first *logpb.Checkpoint) {
-	for _, c := range slices.Concat(ListRanked(j), inherited) {
-		if c.Refused == "" && c.Score != nil && (first == nil || compareCheckpoints(j.Demand, c, first) < 0) {
-			first = c
-		}
+func BestCheckpoint(j *logpb.Job, inherited ...*logpb.Checkpoint) *logpb.Checkpoint {
+	run := append(ListRanked(j), inherited...)
+	ranked := readPolicy(j.Demand).Rank(describeRun(run))
+	if len(ranked) == 0 {
+		return nil
 	}
-	return first
+	return run[ranked[0]]
 }
 
 // ListRanked returns the checkpoints among which retention chooses, by increasing step: the job's
 // own and the inherited ones.
 func ListRanked(j *logpb.Job) []*logpb.Checkpoint {
+	if j.Outcome.GetNewest() != nil {
+		return ListCheckpoints(j)
+	}
 	inherited := slices.DeleteFunc(slices.Clone(j.Inherited), func(c *logpb.Checkpoint) bool {
 		_, isOwn := checkpointAt(j, c.Step)
 		return isOwn
 	})
-	return append(inherited, ListCheckpoints(j)...)
+	return append(inherited, j.Checkpoints...)
 }
 
 // inheritCheckpoints records the checkpoints that a job has from the run which it resumes, once.
@@ -102,7 +89,7 @@ func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 	return nil
 }
 
-// recordExtremes decides between equal scores as compareScores does.
+// recordExtremes decides between equal scores as BestCheckpoint does.
 func recordExtremes(j *logpb.Job, s *logpb.Score) {
 	if j.Extremes == nil {
 		j.Extremes = &logpb.Extremes{}

@@ -17,7 +17,7 @@ func AwaitsStart(j *logpb.Job) bool {
 }
 
 // recordStart records where a job starts. The answer of a second worker changes nothing.
-func recordStart(j *logpb.Job, r *Result, c *logpb.StartChosen) error {
+func (s *State) recordStart(j *logpb.Job, r *Result, c *logpb.StartChosen) error {
 	if !AwaitsStart(j) {
 		r.Duplicate = true
 		return nil
@@ -29,7 +29,7 @@ func recordStart(j *logpb.Job, r *Result, c *logpb.StartChosen) error {
 		j.ResumeUrl, j.ResumeStep, j.Start.Continues, j.Demand.Fork = c.ResumeUrl, c.ResumeStep, true, false
 		j.Changes++ // a JobChanged that was made before would bring Demand.fork back
 	}
-	if j.Start.Continues && !j.Demand.Admission.GetGuest() {
+	if (j.Start.Continues || s.view.logVersion >= RunsVersion) && !j.Demand.Admission.GetGuest() {
 		j.Earlier = lastN(c.Earlier, MaxCheckpoints)
 	}
 	j.Start.Pending, j.Start.Origin = false, c.Origin

@@ -125,10 +125,10 @@ func RankIn(g *logpb.Generation, worker string) int {
 	return slices.IndexFunc(g.GetMembers(), func(m *logpb.Member) bool { return m.WorkerId == worker })
 }
 
-// NewestCheckpoint returns the newest checkpoint that has not been refused, or nil.
+// NewestCheckpoint returns the job's own newest checkpoint that has not been refused, or nil.
 func NewestCheckpoint(j *logpb.Job) *logpb.Checkpoint {
 	for _, c := range slices.Backward(j.Checkpoints) {
-		if c.Refused == "" {
+		if c.Refused == "" && !c.Inherited {
 			return c
 		}
 	}

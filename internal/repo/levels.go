@@ -55,6 +55,8 @@ var packageLevels = map[string]int{
 	"dataset/importer/standin": 2,
 	"dataset/synth":            2,
 
+	"internal/runstore": 3, // shared by workers and commands
+
 	"worker/engine": 3,
 	"worker/saver":  3,
 	"worker":        4,

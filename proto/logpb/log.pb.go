@@ -2951,6 +2951,7 @@ type Job struct {
 	MovedAfter    uint64        `protobuf:"varint,81,opt,name=moved_after,json=movedAfter,proto3" json:"moved_after,omitempty"` // the last generation before the newest JobMoved
 	BeganAfter    uint64        `protobuf:"varint,90,opt,name=began_after,json=beganAfter,proto3" json:"began_after,omitempty"` // the last generation before the job, without a step, began in another class
 	Start         *Start        `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                              // absent if a version before 0.9 has admitted the job
+	Evaluated     []int64       `protobuf:"varint,100,rep,packed,name=evaluated,proto3" json:"evaluated,omitempty"`             // the evaluated steps that have a checkpoint, and the newest others
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3247,6 +3248,13 @@ func (x *Job) GetBeganAfter() uint64 {
 func (x *Job) GetStart() *Start {
 	if x != nil {
 		return x.Start
+	}
+	return nil
+}
+
+func (x *Job) GetEvaluated() []int64 {
+	if x != nil {
+		return x.Evaluated
 	}
 	return nil
 }
@@ -3624,7 +3632,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
 	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\x12\x1f\n" +
 	"\vlog_version\x18P \x01(\x05R\n" +
-	"logVersion\"\xf6\v\n" +
+	"logVersion\"\x94\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3670,7 +3678,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"movedAfter\x12\x1f\n" +
 	"\vbegan_after\x18Z \x01(\x04R\n" +
 	"beganAfter\x12.\n" +
-	"\x05start\x18[ \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\x8d\x01\n" +
+	"\x05start\x18[ \x01(\v2\x18.ringleader.log.v1.StartR\x05start\x12\x1c\n" +
+	"\tevaluated\x18d \x03(\x03R\tevaluated\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +

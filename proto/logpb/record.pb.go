@@ -387,8 +387,9 @@ type Checkpoint struct {
 	CommittedMs    int64                  `protobuf:"varint,7,opt,name=committed_ms,json=committedMs,proto3" json:"committed_ms,omitempty"`
 	Refused        string                 `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"` // why the checkpoint does not load, or empty
 	Score          *float64               `protobuf:"fixed64,9,opt,name=score,proto3,oneof" json:"score,omitempty"`
-	Found          bool                   `protobuf:"varint,10,opt,name=found,proto3" json:"found,omitempty"` // see CheckpointsFound and Job.inherited: it may have had a score
-	Nan            bool                   `protobuf:"varint,11,opt,name=nan,proto3" json:"nan,omitempty"`     // the state of the optimizer has a NaN
+	Found          bool                   `protobuf:"varint,10,opt,name=found,proto3" json:"found,omitempty"`         // see CheckpointsFound and Job.inherited: it may have had a score
+	Nan            bool                   `protobuf:"varint,11,opt,name=nan,proto3" json:"nan,omitempty"`             // the state of the optimizer has a NaN
+	Inherited      bool                   `protobuf:"varint,12,opt,name=inherited,proto3" json:"inherited,omitempty"` // an earlier job of the run has stored it; the job never falls back to it
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -496,6 +497,13 @@ func (x *Checkpoint) GetFound() bool {
 func (x *Checkpoint) GetNan() bool {
 	if x != nil {
 		return x.Nan
+	}
+	return false
+}
+
+func (x *Checkpoint) GetInherited() bool {
+	if x != nil {
+		return x.Inherited
 	}
 	return false
 }
@@ -942,7 +950,7 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x16\n" +
-	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xca\x02\n" +
+	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xe8\x02\n" +
 	"\n" +
 	"Checkpoint\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x1c\n" +
@@ -958,7 +966,8 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\x05score\x18\t \x01(\x01H\x00R\x05score\x88\x01\x01\x12\x14\n" +
 	"\x05found\x18\n" +
 	" \x01(\bR\x05found\x12\x10\n" +
-	"\x03nan\x18\v \x01(\bR\x03nanB\b\n" +
+	"\x03nan\x18\v \x01(\bR\x03nan\x12\x1c\n" +
+	"\tinherited\x18\f \x01(\bR\tinheritedB\b\n" +
 	"\x06_score\"\x92\x01\n" +
 	"\aDispute\x12\x1e\n" +
 	"\n" +

@@ -3,6 +3,7 @@ package saver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -19,7 +20,7 @@ type Cleaner struct {
 	// The directories that could not be deleted yet, by URL of the store. The goroutine that cleans
 	// a store has taken the map. (With a mutex instead, fake time would stand still during the
 	// wait.)
-	overdue chan map[string][]string
+	overdue chan map[string][]retired
 	denied  sync.Map // the URLs of stores whose refusal to collect files has been logged
 }
 
@@ -28,19 +29,35 @@ const maxOverdue = 1000
 
 // NewCleaner returns a Cleaner without work.
 func NewCleaner(log *slog.Logger) *Cleaner {
-	c := &Cleaner{log: log, overdue: make(chan map[string][]string, 1)}
-	c.overdue <- map[string][]string{}
+	c := &Cleaner{log: log, overdue: make(chan map[string][]retired, 1)}
+	c.overdue <- map[string][]retired{}
 	return c
 }
 
 // Wait returns when nothing is being cleaned. The stores' deadlines bound the wait.
 func (c *Cleaner) Wait() { c.running.Wait() }
 
+// retired is a directory that retention has given up. It keeps its job's Config.Retire, because it
+// may wait until another job commits to the store.
+type retired struct {
+	dir    string
+	retire func(context.Context, checkpoints.Store, string) error
+}
+
+func (r retired) String() string { return r.dir }
+
+func (r retired) deleteFrom(ctx context.Context, store checkpoints.Store) error {
+	if r.retire == nil {
+		return checkpoints.Delete(ctx, store, r.dir)
+	}
+	return r.retire(ctx, store, r.dir)
+}
+
 // cleaning is what the commit of a checkpoint makes superfluous.
 type cleaning struct {
 	store     Store
 	leftovers []leftover
-	retired   []string // directories that retention gives up
+	retired   []retired
 	// Unfinished checkpoints of dead workers are removed if their step is before this one.
 	staleBefore ringleader.Step
 }
@@ -51,7 +68,7 @@ func (c *Cleaner) startCleaning(ctx context.Context, task cleaning) {
 		dirs := append(overdue[url], task.retired...)
 		err := c.cleanStore(ctx, &task, &dirs)
 		if err != nil {
-			c.log.Warn("remove old checkpoints", "store", url, "error", err, "left", dirs)
+			c.log.Warn("remove old checkpoints", "store", url, "error", err, "left", fmt.Sprint(dirs))
 		}
 		overdue[url] = dirs[max(0, len(dirs)-maxOverdue):]
 		c.overdue <- overdue
@@ -61,7 +78,7 @@ func (c *Cleaner) startCleaning(ctx context.Context, task cleaning) {
 // cleanStore deletes leftovers, directories and stale checkpoints. It removes the deleted
 // directories from dirs. The others are deleted after the next commit to the store. A file that
 // cannot be deleted, for instance because somebody reads it on NFS, costs only its own directory.
-func (c *Cleaner) cleanStore(ctx context.Context, task *cleaning, dirs *[]string) error {
+func (c *Cleaner) cleanStore(ctx context.Context, task *cleaning, dirs *[]retired) error {
 	return task.store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error {
 		var errs []error
 		for _, l := range task.leftovers {
@@ -70,9 +87,9 @@ func (c *Cleaner) cleanStore(ctx context.Context, task *cleaning, dirs *[]string
 				return errors.Join(errs...)
 			}
 		}
-		var left []string
+		var left []retired
 		for i, dir := range *dirs {
-			err := checkpoints.Delete(ctx, store, dir)
+			err := dir.deleteFrom(ctx, store)
 			if errs = append(errs, err); isStoreAway(err) {
 				*dirs = append(left, (*dirs)[i:]...)
 				return errors.Join(errs...)

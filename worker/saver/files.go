@@ -129,7 +129,9 @@ func (s *Saver) findStored(ctx context.Context, store checkpoints.Store, cp *che
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
-	case errors.Is(err, checkpoints.ErrUnavailable), errors.Is(err, checkpoints.ErrDenied), errors.Is(err, checkpoints.ErrVersion):
+	case errors.Is(err, checkpoints.ErrDenied):
+		return nil, nil // its files may be archived, and writing them again makes them readable
+	case errors.Is(err, checkpoints.ErrUnavailable), errors.Is(err, checkpoints.ErrVersion):
 		return nil, err
 	case err != nil:
 		s.cfg.Log.Warn("damaged checkpoint is written again", "directory", cp.dir, "error", err)

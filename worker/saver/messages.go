@@ -58,7 +58,10 @@ func (s *Saver) HandleCommitted(m *rpcpb.Committed) {
 	task := cleaning{store: s.cfg.Store, leftovers: s.takeLeftovers(step)}
 	retires := s.cfg.Rank == 0 && (cp == nil || cp.failure == nil) || s.completed == step
 	if retires {
-		task.retired, task.staleBefore = m.Retire, step
+		task.staleBefore = step
+		for _, dir := range m.Retire {
+			task.retired = append(task.retired, retired{dir, s.cfg.Retire})
+		}
 	}
 	if retires || len(task.leftovers) > 0 {
 		// The last checkpoint of a job ends the generation, but not the cleaning.

@@ -56,6 +56,8 @@ type Config struct {
 	// before it writes the manifest, and again if the checkpoint becomes final later. It may be
 	// nil.
 	Annotate func(ctx context.Context, store checkpoints.Store, dir string, final bool) error
+	// Retire deletes a checkpoint that retention has given up. nil: checkpoints.Delete does.
+	Retire func(ctx context.Context, store checkpoints.Store, dir string) error
 	// AddResults completes the report of a manifest. It returns at once, and may be nil.
 	AddResults func(*rpcpb.ManifestWritten)
 	// Evaluated returns this member's report of the evaluation of a step, or nil. It returns at

@@ -1,0 +1,58 @@
+package backends_test
+
+import (
+	"flag"
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/runmodel"
+)
+
+var (
+	sequences     = flag.Uint64("sequences", 2000, "number of sequences that TestRulesOfRuns draws")
+	firstSequence = flag.Uint64("first-sequence", 0, "seed of the first sequence")
+	untilRule     = flag.Int("until-rule", 0, "stop at the first violation of the rule with this number")
+)
+
+// TestRulesOfRuns checks the five rules on random sequences of commands. It shrinks and reports the
+// first sequence for each kind of violation.
+func TestRulesOfRuns(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is tiny
+	shared := newFixtures(t)
+	faketime.Test(t, func(t *testing.T) {
+		check := func(s runmodel.Sequence) (kind string, v *runmodel.Violation) {
+			w := newWorld(t, shared, s.Kind)
+			defer w.close()
+			if v = runmodel.Check(w, s); v != nil {
+				kind, _, _ = strings.Cut(v.Text, ":")
+			}
+			return kind, v
+		}
+		failed := map[string]int{}
+		for seed := *firstSequence; seed < *firstSequence+*sequences; seed++ {
+			s := runmodel.Draw(seed, runmodel.Release08)
+			kind, v := check(s)
+			if v == nil {
+				continue
+			}
+			failed[kind]++
+			if failed[kind] > 1 {
+				continue
+			}
+			s = runmodel.Shrink(s, func(simpler runmodel.Sequence) bool {
+				other, _ := check(simpler)
+				return other == kind
+			})
+			_, v = check(s)
+			t.Errorf("seed %d: %v\n%v", seed, v, s)
+			if v.Rule == *untilRule {
+				return
+			}
+		}
+		for kind, n := range failed {
+			t.Logf("%d sequences: %s", n, kind)
+		}
+	})
+}
