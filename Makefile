@@ -67,6 +67,14 @@ CLUSTERS ?= 500
 test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each rule (CLUSTERS=10000)
 	go test ./coordinator/schedule -vet=off -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
 
+SEQUENCES ?= 2000
+REAL_SEQUENCES ?= 100
+.PHONY: test-runs
+test-runs: build ## check the rules for runs on random commands, in memory and with real processes, and that each planted fault is found (SEQUENCES=100000)
+	go test ./backends -vet=off -count=1 -timeout 2h -v -run 'TestRulesOfRuns|TestBrokenRules' -sequences $(SEQUENCES) -mutants
+	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_MINIO,minio.sh) && \
+		$(binary) go test ./e2e/releases -vet=off -count=1 -timeout 2h -run TestRulesOfRuns -sequences $(REAL_SEQUENCES)
+
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
 .PHONY: chaos-planted
@@ -98,7 +106,7 @@ OTHER_SUITES := test-versions test-libraries test-examples test-spark test-airfl
 
 .PHONY: test-all
 test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
-test-all: test-trainers test-arguments test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
+test-all: test-runs test-trainers test-arguments test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These suites need root or a large download, and have not run: $(OTHER_SUITES)."
 
 pythons   = $(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh)

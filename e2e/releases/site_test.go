@@ -111,9 +111,14 @@ func (s *site) startCoordinator() (stop func()) {
 
 func (s *site) startWorker(flags string, environment ...string) (stop func()) {
 	s.Helper()
+	return s.startDaemon(s.describeWorker(flags), environment...)
+}
+
+// describeWorker returns the command line of a worker that runs programs.
+func (s *site) describeWorker(flags string) string {
 	me, err := user.Current()
 	noError(s.T, err)
-	return s.startDaemon("worker --dir worker --lanes 1 --allow-programs --program-user "+me.Username+" "+flags, environment...)
+	return "worker --dir worker --lanes 1 --allow-programs --program-user " + me.Username + " " + flags
 }
 
 // callAPI returns the status and the body of an answer of the HTTP API.

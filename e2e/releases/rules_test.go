@@ -1,0 +1,169 @@
+package releases
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/s3/miniotest"
+	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/minio"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/runmodel"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+)
+
+var sequences = flag.Uint64("sequences", 2, "number of sequences that TestRulesOfRuns draws")
+
+// TestRulesOfRuns checks the five rules for runs with real processes. Half of the stores are
+// folders, and half are in MinIO. Some sequences begin with the binaries of 0.8 and 0.9.
+func TestRulesOfRuns(t *testing.T) {
+	slowtest.Mark(t)
+	shared := newRuleFixtures(t)
+	for seed := range *sequences {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := runmodel.Draw(seed, runmodel.Release08, runmodel.Release09)
+			storeURL := filepath.Join(t.TempDir(), "store")
+			if seed%2 == 1 {
+				storeURL = fmt.Sprint("s3://bucket/", seed)
+			}
+			if v := runmodel.Check(shared.newWorld(t, s.Kind, storeURL), s); v != nil {
+				t.Errorf("%v\n%v", v, s)
+			}
+		})
+	}
+}
+
+// ruleFixtures are what all sequences share: the job files, the sources, and the S3 server.
+type ruleFixtures struct {
+	*site
+	python      string
+	binaries    map[string]string // by runmodel.Command.Release
+	s3          *miniotest.Server
+	denier      *denier
+	undisturbed map[string]runmodel.Result
+}
+
+func newRuleFixtures(t *testing.T) *ruleFixtures {
+	f := &ruleFixtures{python: pythontest.NumPy(t), s3: miniotest.Start(t, os.Getenv(minio.Variable)), undisturbed: map[string]runmodel.Result{}}
+	f.s3.MakeBucket("bucket")
+	f.denier = startDenier(t, f.s3.Address)
+	f.binaries = map[string]string{"": buildToday(t), runmodel.Release08: buildRelease(t, version08), runmodel.Release09: buildRelease(t, version09)}
+	f.site = newSite(t, f.binaries[runmodel.Release08], t.TempDir(), f.python)
+	_, err := synth.Write(filepath.Join(f.dir, "data"), synth.Options{Users: 90, Items: 60, Seed: 5})
+	noError(t, err)
+	source, err := os.ReadFile("testdata/relabelled.py")
+	noError(t, err)
+	f.writeFile("train.py", string(source))
+	f.writeFile("inputs", "0 0")
+	program := fmt.Sprintf("program: {file: train.py, env: {INPUTS: %s/inputs}}, examples_per_shard: 60", f.dir)
+	evaluated := fmt.Sprintf("evaluate: {every: %d}, ", runmodel.Period)
+	for kind, job := range map[runmodel.Kind]struct{ what, how, checkpoint string }{
+		runmodel.BuiltIn:  {what: "data: data, users_per_shard: 2, model: {preset: tiny, window: 8}", how: evaluated},
+		runmodel.Program:  {what: program, how: evaluated, checkpoint: ", best: {max: score}"},
+		runmodel.Stopping: {what: program + fmt.Sprintf(", validate: {every: %d}, stop: {max: score, patience: 2}", runmodel.Period)},
+	} {
+		f.writeFile(string(kind)+".yaml", fmt.Sprintf("what: {%s, steps: %d, shards: 1, optimizer: {lr: 0.05}}\nhow: {%scheckpoint: {every: %d, keep: 1%s}, deadlines: {hang: 5m, assemble: 5m}}",
+			job.what, runmodel.Steps, job.how, runmodel.Period, job.checkpoint))
+		for version := 1; version <= 3; version++ {
+			f.runCommand(fmt.Sprintf("local --lanes 1 --set what.steps=%d --set what.optimizer.lr=0.0%d", runmodel.SourceSteps, version),
+				string(kind)+".yaml", "--dir", fmt.Sprint(kind, version))
+		}
+	}
+	return f
+}
+
+// realWorld implements runmodel.World.
+type realWorld struct {
+	*site
+	shared   *ruleFixtures
+	kind     runmodel.Kind
+	storeURL string
+	store    checkpoints.Store
+
+	stopCluster func() // nil: none runs
+}
+
+func (f *ruleFixtures) newWorld(t *testing.T, kind runmodel.Kind, storeURL string) *realWorld {
+	store, err := backends.Opener{Getenv: f.s3.Getenv}.OpenStore(t.Context(), storeURL)
+	noError(t, err)
+	t.Cleanup(store.Close)
+	w := &realWorld{site: newSite(t, f.binaries[""], t.TempDir(), f.python), shared: f, kind: kind, storeURL: storeURL, store: store}
+	for name, value := range f.s3.Environment() {
+		if value == f.s3.Endpoint() {
+			value = f.denier.URL
+		}
+		w.environment = append(w.environment, name+"="+value)
+	}
+	return w
+}
+
+func (w *realWorld) CanDeny(c runmodel.Command) bool {
+	return !backends.IsLocal(w.storeURL) && !runmodel.IsKey(c.Name)
+}
+
+func (w *realWorld) Remove(name string) {
+	if runmodel.IsKey(name) {
+		w.runCommand("job delete", name)
+		return
+	}
+	noError(w.T, os.RemoveAll(filepath.Join(w.dir, name)))
+}
+
+func (w *realWorld) LoseCluster() {
+	if w.stopCluster != nil {
+		w.stopCluster()
+	}
+	w.stopCluster = nil
+	noError(w.T, os.RemoveAll(filepath.Join(w.dir, "coordinator")))
+}
+
+func (w *realWorld) ListStored() (stored []string) {
+	found, err := checkpoints.List(w.Context(), w.store, "")
+	noError(w.T, err)
+	for _, f := range found {
+		if f.Committed {
+			stored = append(stored, f.Dir)
+		}
+	}
+	return stored
+}
+
+func (w *realWorld) Resolve(name string) runmodel.Result {
+	if name == runmodel.StoreName {
+		name = w.storeURL
+	} else if !runmodel.IsKey(name) {
+		name = "./" + name
+	}
+	return runmodel.Result{Final: w.export(name), Best: w.export(name + "/step-best")}
+}
+
+// export returns the checkpoint that an export of a name reads, or "" if it fails.
+func (w *realWorld) export(name string) string {
+	out, err := w.tryCommand("checkpoint export --json", name, "--out", filepath.Join(w.TempDir(), "model.safetensors"))
+	if err != nil {
+		w.Log(err)
+		return ""
+	}
+	var exported struct{ Checkpoint string }
+	noError(w.T, json.Unmarshal([]byte(out), &exported))
+	return path.Base(exported.Checkpoint)
+}
+
+// TrainUndisturbed asks version 0.9.
+func (w *realWorld) TrainUndisturbed(c runmodel.Command, in runmodel.Inputs) runmodel.Result {
+	key := fmt.Sprint(w.kind, c, in)
+	if _, isKnown := w.shared.undisturbed[key]; !isKnown {
+		alone := w.shared.newWorld(w.T, w.kind, filepath.Join(w.TempDir(), "store"))
+		alone.binary = w.shared.binaries[runmodel.Release09]
+		alone.runCommand("local --lanes 1 --dir "+c.Name, alone.prepare(c, in)...)
+		w.shared.undisturbed[key] = alone.Resolve(c.Name)
+	}
+	return w.shared.undisturbed[key]
+}
