@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pathlib
+import re
 
 import numpy
 import pytest
@@ -15,7 +16,7 @@ SCRIPTS = pathlib.Path(__file__).parents[3] / "scripts"
 @pytest.mark.parametrize(("end", "place"), [("oldest", 1), ("newest", 2)])
 def test_the_ends_are_tested(end: str, place: int) -> None:
     lines = (SCRIPTS / f"program-packages-{end}.txt").read_text().splitlines()
-    pinned = dict(line.split("=") for line in lines if not line.startswith("#"))
+    pinned = dict(re.split("==?", line) for line in lines if not line.startswith("#"))
     for module, package in ("sys", "python"), ("torch", "pytorch-cpu"), ("numpy", "numpy"):
         assert read_minor(pinned[package]) == read_minor(TESTED[module][place])
 
