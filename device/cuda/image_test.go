@@ -38,6 +38,9 @@ func TestReleasedClasses(t *testing.T) {
 func TestSuiteRunsEveryKernel(t *testing.T) {
 	d := openWith(t, Options{OwnProducts: true}).(*gpu)
 	t.Cleanup(func() { _ = d.Close() })
+	if d.noBFloat16 != nil {
+		t.Skip(d.noBFloat16)
+	}
 	unused := maps.Clone(d.kernels)
 	d.ReportLaunches(func(l device.Launch) { delete(unused, l.Kernel) })
 	devicetest.Bits(t, d)

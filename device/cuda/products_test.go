@@ -136,7 +136,8 @@ func TestPlans(t *testing.T) {
 func TestLateProducts(t *testing.T) {
 	var now []float32
 	t.Run("now", func(t *testing.T) { now = productsOf(t, openWithLibrary(t), 2, nil) })
-	t.Setenv("RINGLEADER_EMULATION", "work=late") // read when the first context is created
+	// The variable is read when the first context is created. Its other settings name the GPU.
+	t.Setenv("RINGLEADER_EMULATION", "work=late,"+os.Getenv("RINGLEADER_EMULATION"))
 	t.Run("late", func(t *testing.T) {
 		if !slices.Equal(productsOf(t, openWithLibrary(t), 2, nil), now) {
 			t.Error("products depend on when the stream does its work")
