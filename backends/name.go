@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -146,6 +147,9 @@ func (o Opener) readNamed(
 	}
 	for _, s := range skipped {
 		fmt.Fprintf(warn, "ringleader: skipped checkpoint: %v\n", s)
+	}
+	if err != nil && !place.Of(FindPlace(store.URL())).Within(place.Of(FindPlace(runURL))) {
+		err = fmt.Errorf("its store %s: %w", store.URL(), err)
 	}
 	if err != nil {
 		return nil, WithStoreCode(fmt.Errorf("run %s: %w", runURL, err))

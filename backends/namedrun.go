@@ -171,7 +171,7 @@ func (r *Run) chooseOfStore(isOwnStore bool, warn io.Writer) {
 	if latest != r.run {
 		warnf(warn, "%s stands for %s, which is of an earlier run; the latest run has %s, and has not completed",
 			r.Store.URL(), chosen.Dir, latest.Newest().Dir)
-	} else if isTied {
+	} else if isTied && !r.run.IsComplete() {
 		warnf(warn, "%s has checkpoints of several runs at step %d, and stands for %s", r.Store.URL(), chosen.Step, chosen.Dir)
 	}
 }
@@ -259,7 +259,8 @@ func (r *Run) SelectNumber(number int) {
 	}
 }
 
-// noteUnfinished returns a note if a source is a checkpoint of a run that has not completed.
+// noteUnfinished returns a note if a source is the result of a how.stop_at, or a checkpoint of a
+// run that has not completed.
 func (o Opener) noteUnfinished(ctx context.Context, source *Checkpoint) []string {
 	step := source.Manifest.Step
 	origin, _ := o.ReadOrigin(ctx, source.URL)
@@ -271,7 +272,7 @@ func (o Opener) noteUnfinished(ctx context.Context, source *Checkpoint) []string
 		return nil
 	}
 	defer r.Store.Close()
-	if r.run == nil || r.run.IsComplete() {
+	if origin.End == nil && (r.run == nil || r.run.IsComplete()) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the source has not finished training: the job starts from its step %d, %s", step, printable.Escape(source.URL))}

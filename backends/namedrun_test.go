@@ -126,3 +126,17 @@ func TestStepWithoutItsHash(t *testing.T) {
 		}
 	})
 }
+
+// TestDirectoryOfAnEmptiedStore: the numbers of runs begin again, and a directory must not take the
+// new first run for its own.
+func TestDirectoryOfAnEmptiedStore(t *testing.T) {
+	testWorld(t, func(t *testing.T, w *world) {
+		want := w.trainLabels(runmodel.Command{Name: "a"}, 0)
+		w.store.Store = mem.New()
+		w.trainLabels(runmodel.Command{Name: "b"}, 1)
+		checkName(t, backends.Opener{Relayed: w.store}, filepath.Join(w.dir, "a"), "belong to other runs")
+		if got := w.trainLabels(runmodel.Command{Name: "a"}, 0); got != want {
+			t.Errorf("the repeated command ends with %s, want %s", got, want)
+		}
+	})
+}

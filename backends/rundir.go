@@ -89,10 +89,24 @@ func (t trainedRun) resultStep() ringleader.Step {
 
 // findIn returns the run in a catalog, or nil if it has no checkpoint there.
 func (t trainedRun) findIn(catalog *runstore.Catalog) *runstore.Run {
-	if !t.OnlyNumber {
-		catalog.Restore(t.Origin, t.Result)
-		return catalog.Find(&t.Origin)
+	if t.OnlyNumber {
+		return t.findByNumber(catalog)
 	}
+	run := catalog.FindNonce(t.Origin.Nonce)
+	if run != nil {
+		catalog.Restore(*run.Origin, t.Result)
+		return run
+	}
+	run = catalog.Find(&t.Origin)
+	if run != nil && run.Origin != nil && run.Origin.Nonce != "" {
+		// Another attempt has begun the run with this number. Only an equal result ties it to ours.
+		return catalog.FindWriter(t.Result)
+	}
+	catalog.Restore(t.Origin, t.Result)
+	return catalog.Find(&t.Origin)
+}
+
+func (t trainedRun) findByNumber(catalog *runstore.Catalog) *runstore.Run {
 	run := catalog.FindNumber(t.number())
 	if t.ResultStep == 0 || run != nil && run.Newest().Step >= t.ResultStep {
 		return run
@@ -144,7 +158,7 @@ func RecordStart(dir string, spec job.Spec, start Start) error {
 	next := trainedRun{Origin: *start.Origin, Outside: FindPlace(spec.How.Store) != FindPlace(filepath.Join(dir, RunStore))}
 	next.Origin.Kept = nil
 	trained := readTrained(dir)
-	if len(trained) > 0 && trained[0].Origin.IsSameRun(start.Origin) {
+	if len(trained) > 0 && trained[0].Origin.IsSameRun(start.Origin) && trained[0].Origin.Nonce == start.Origin.Nonce {
 		next.Result = trained[0].Result
 		trained = trained[1:]
 	}

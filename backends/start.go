@@ -57,7 +57,7 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (n
 		return nil, err
 	}
 	for line := range strings.Lines(skipped.String()) {
-		notes = append(notes, strings.TrimSpace(line))
+		notes = append(notes, strings.TrimSpace(strings.TrimPrefix(line, "ringleader: warning:")))
 	}
 	notes = append(notes, o.noteUnfinished(ctx, c)...)
 	state := c.Manifest.State.String()

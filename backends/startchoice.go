@@ -3,6 +3,7 @@ package backends
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -199,9 +200,13 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	}
 	if joined == nil {
 		origin.Source = o.peekSource(ctx, start.URL)
+		origin.Nonce = rand.Text()
 	} else {
 		origin.Run = joined.run.Number()
 		origin = *cmp.Or(joined.origin, joined.run.Origin, &origin)
+		if s.movesAmongOthers(joined) {
+			origin.Run = s.next
+		}
 	}
 	if joined != nil && !isExplicit {
 		best, err := o.listBestOfResults(ctx, joined)
@@ -221,6 +226,25 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	start.Notes = escapeNotes(append(s.notes, v.reason))
 	start.Warnings = escapeNotes(v.warnings)
 	return start, nil
+}
+
+// movesAmongOthers reports whether a change of how.store takes the run of c into a store that has
+// only other runs. It needs a new number there.
+func (s *situation) movesAmongOthers(c *storedCheckpoint) bool {
+	if _, isInStore := locateInStore(c.url, s.Store); isInStore {
+		return false
+	}
+	hasOthers := false
+	for _, other := range s.stored {
+		if path.Dir(other.url) == path.Dir(c.url) {
+			continue
+		}
+		if other.ofAttempt {
+			return false
+		}
+		hasOthers = true
+	}
+	return hasOthers
 }
 
 // findResumed returns the checkpoint in the job's own store whose run the job resumes, or nil.

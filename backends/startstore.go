@@ -162,7 +162,7 @@ func (s *survey) noteProblems(catalog *runstore.Catalog) {
 		if c.IsDenied() {
 			denied = append(denied, c)
 		} else if c.Problem != nil {
-			s.notes = append(s.notes, fmt.Sprintf("checkpoint %s is damaged: %v", c.Dir, c.Problem))
+			s.notes = append(s.notes, fmt.Sprintf("a file of checkpoint %s is damaged: %v", c.Dir, c.Problem))
 		}
 	}
 	if len(denied) > 0 {

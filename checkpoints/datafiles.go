@@ -125,5 +125,5 @@ func WarnOfDataFiles(recorded, now []DataFile) string {
 		names += fmt.Sprintf(" and %d more", more)
 	}
 	return "the program's data files are not as they were when this run began: " + printable.Escape(names) +
-		". The run keeps what it has learned from the earlier files; to train again, use --from-scratch with a new --dir or --key"
+		". The run keeps what it has learned from the earlier files; to train again, use --from-scratch, and on a cluster a new --key"
 }

@@ -27,6 +27,9 @@ type Origin struct {
 	Run int    `json:"run"`
 	Key string `json:"key,omitempty"`        // of the job that wrote the checkpoint
 	Job string `json:"job_digest,omitempty"` // empty before version 0.10
+	// Nonce is drawn by the attempt that begins a run. It lets a local directory tell its run from
+	// one with the same number in an emptied or different store. It is empty before version 0.10.
+	Nonce string `json:"nonce,omitempty"`
 
 	Resume    string `json:"resume,omitempty"` // --resume, as the user gave it
 	Fork      bool   `json:"fork,omitempty"`

@@ -1,11 +1,18 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"path"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -16,6 +23,7 @@ type source struct {
 	job        string // id, if the user has named a job
 	checkpoint string // URL; empty until the leader or this machine has chosen
 	asked      bool   // the leader has been asked
+	isCompared bool   // see warnOfChangedSources
 }
 
 // sourceOf returns the source with a path or URL, which may be empty.
@@ -68,4 +76,40 @@ func (s *Submitter) listSources(urls ...string) (sources []*rpcpb.Source) {
 		}
 	}
 	return sources
+}
+
+// sourceLimit bounds how long a repeated submission looks at a source, only to warn.
+const sourceLimit = 3 * time.Second
+
+// warnOfChangedSources warns if a key is in use, and the leader has answered with the checkpoint
+// that a source stood for at that time, which is not the present one.
+func (s *Submitter) warnOfChangedSources(ctx context.Context, key string, spec job.Spec) {
+	for _, url := range []string{s.Resume, spec.What.Start.From} {
+		from := s.sourceOf(url)
+		if from.checkpoint == "" || from.isCompared || url == s.Resume && s.resumesOwnStore(spec) {
+			continue
+		}
+		from.isCompared = true
+		if s.findJob(ctx, key) == nil {
+			continue
+		}
+		if present := s.findPresent(ctx, from); present != "" && present != path.Base(from.checkpoint) {
+			s.printNotes([]string{printable.Escape(fmt.Sprintf("%s now stands for %s, but the job with this key began with %s; "+
+				"to train from the present source, use a new --key", cmp.Or(from.job, url), present, from.checkpoint))})
+		}
+	}
+}
+
+// findPresent returns the directory of the checkpoint that a source stands for now, or "".
+func (s *Submitter) findPresent(ctx context.Context, from *source) string {
+	ctx, cancel := context.WithTimeout(ctx, sourceLimit)
+	defer cancel()
+	if from.job != "" {
+		return client.FindCheckpoint(s.findJob(ctx, from.job), -1).GetDirectory()
+	}
+	c, err := s.Opener.PeekCheckpoint(ctx, from.run)
+	if err != nil {
+		return ""
+	}
+	return path.Base(c.URL)
 }

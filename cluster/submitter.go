@@ -103,6 +103,7 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 	if err := s.chooseSources(ctx, key, s.Resume, spec.What.Start.From); err != nil {
 		return nil, err
 	}
+	s.warnOfChangedSources(ctx, key, spec)
 	onWorker := s.OpenOnWorker || program.HasProject() || program.Environment != "" || spec.How.Secrets != ""
 	var request *rpcpb.SubmitJobRequest
 	if !onWorker {

@@ -7,6 +7,9 @@ import (
 	"path"
 	"slices"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
@@ -39,8 +42,31 @@ func (s *admissionService) ChooseCheckpoint(
 			}
 		}
 		chosen = l.holdNewest(person, req.Run, named)
+		if chosen == "" && named != nil && sharesStoreWithOthers(l.c.fsm.View(), named) {
+			return nil, status.Errorf(codes.FailedPrecondition, "job %s has no checkpoint on record, and those in its store are "+
+				"other jobs'; want a job with a checkpoint, or the store itself, %s", named.Id, named.Demand.Store)
+		}
 	}
 	return &rpcpb.ChooseCheckpointResponse{Checkpoint: chosen}, nil
+}
+
+// resumesInStore reports whether a job continues from a checkpoint of its own store.
+func resumesInStore(j *logpb.Job) bool {
+	return checkpoints.IsDir(j.ResumeUrl) && place.Of(j.ResumeUrl).Parent() == place.Of(j.Demand.Store)
+}
+
+// sharesStoreWithOthers reports whether the store of a job without a checkpoint is known to have
+// other jobs' checkpoints, so that it cannot stand in for the job.
+func sharesStoreWithOthers(v state.View, j *logpb.Job) bool {
+	if state.IsArchived(j) && j.Outcome == nil {
+		return false // an earlier version has dropped the record of its checkpoints
+	}
+	for other := range v.JobsAt(place.Of(j.Demand.Store), false) {
+		if state.NewestCheckpoint(other) != nil && other.Id != j.Id {
+			return true
+		}
+	}
+	return readRunNumber(j) > checkpoints.FirstRun
 }
 
 // findChoice returns the checkpoint that stands for a run in a person's job with a key, or in
@@ -84,6 +110,8 @@ func (l *leadership) holdNewest(person, run string, named *logpb.Job) (url strin
 		j = cmp.Or(l.c.fsm.View().Job(j.Id), j)
 		if c := cmp.Or(state.NewestCheckpoint(j), j.Outcome.GetNewest()); c != nil {
 			url = state.CheckpointURL(j, c)
+		} else if named != nil && resumesInStore(j) {
+			url = j.ResumeUrl
 		}
 		return url
 	})

@@ -41,6 +41,12 @@ value of its metric. The column RUN shows which runs have written each checkpoin
 		if err != nil {
 			return err
 		}
+		for i, c := range list {
+			// A job means its record, and a later job may have continued its run.
+			if run.job != nil && c.Metric != "" {
+				list[i].Best = c.Directory == run.job.Best.GetDirectory()
+			}
+		}
 		const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tRUN\tMETRIC\tDIRECTORY"
 		return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.ListedCheckpoint) string {
 			if c.Error != "" {

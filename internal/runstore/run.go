@@ -57,6 +57,13 @@ func (c *Catalog) FindNumber(number int) *Run {
 	return findFirst(c.Runs, func(r *Run) bool { return r.Number() == number })
 }
 
+// FindNonce returns the run that has a checkpoint with a nonce, or nil. Attempts that began at the
+// same time have each drawn one.
+func (c *Catalog) FindNonce(nonce string) *Run {
+	hasNonce := func(cp Checkpoint) bool { return nonce != "" && cp.Origin != nil && cp.Origin.Nonce == nonce }
+	return findFirst(c.Runs, func(r *Run) bool { return slices.ContainsFunc(r.Checkpoints, hasNonce) })
+}
+
 // FindWriter returns the latest run that has written a checkpoint, or nil.
 func (c *Catalog) FindWriter(dir string) *Run {
 	return findFirst(c.Runs, func(r *Run) bool { return r.Has(dir) })

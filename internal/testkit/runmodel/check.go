@@ -222,12 +222,12 @@ func (m *model) remember(c Command, now Inputs, e expectation, got Outcome) *run
 		if !slices.Contains(r.checkpoints, checkpoint) {
 			r.checkpoints = append(r.checkpoints, checkpoint)
 		}
-		r.hasStored = true
-		r.isAnonymous = r.isAnonymous && (c.Release == Release08 || c.Start == OwnStore)
+		r.isResumed = r.isResumed || c.Start == OwnStore
+		r.isAnonymous = r.isAnonymous && (c.Release == Release08 || r.isResumed)
 	}
 	r.mayLackBest = r.mayLackBest || c.KeepBest == 0 && m.kind != Stopping || c.Release != ""
 	n := cmp.Or(m.names[c.Name], &name{})
-	m.names[c.Name] = &name{command: c, source: r.inputs.Source, runs: append(n.runs, r), final: got.Final}
+	m.names[c.Name] = &name{command: c, runs: append(n.runs, r), final: got.Final}
 	return r
 }
 

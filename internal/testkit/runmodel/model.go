@@ -16,7 +16,7 @@ type run struct {
 	lastWriter  string   // the name of the command that wrote its highest step
 	ends        []int    // the steps at which its commands have succeeded
 
-	hasStored   bool
+	isResumed   bool // a command has named it by its store
 	isAnonymous bool // only 0.8 has trained it, which does not record where a run began
 	isMixed     bool // its labels have changed on the way, so no undisturbed run compares with it
 	mayLackBest bool // a part of it did not keep the best checkpoint, or could not read it
@@ -41,10 +41,17 @@ func (r *run) mayHaveOtherSource(now Inputs) bool {
 	return now.Source != r.inputs.Source || r.first.Release == Release08 && r.first.Start == Fork
 }
 
+// startVersion returns the version of the source that is part of the run's job, or 0.
+func (r *run) startVersion() int {
+	if r.first.Start != StartFrom {
+		return 0
+	}
+	return r.inputs.Source
+}
+
 // name is a directory, or a key that the cluster knows.
 type name struct {
 	command Command // the last one
-	source  int     // the version of the source that its job has
 	runs    []*run  // that it has trained, the latest last
 	final   string  // that its last command has reported
 }
@@ -115,12 +122,9 @@ func (m *model) expect(c Command, now Inputs) expectation {
 		e.isRefused = true
 	}
 	// --start-from is part of the job, and a directory has one job.
-	if n := m.names[c.Name]; n != nil && c.Start == StartFrom {
-		source := now.Source
-		if e.run != nil {
-			source = e.run.inputs.Source
-		}
-		e.isRefused = e.isRefused || source != n.source
+	if n := m.names[c.Name]; n != nil {
+		next := cmp.Or(e.run, &run{first: c, inputs: now})
+		e.isRefused = e.isRefused || next.startVersion() != n.runs[len(n.runs)-1].startVersion()
 	}
 	return e
 }
@@ -129,9 +133,8 @@ func (m *model) expectRun(c Command, now Inputs) expectation {
 	if c.FromScratch {
 		return expectation{}
 	}
-	isPast := func(r *run) bool { return c.StopAt > 0 && r.highest() > c.StopAt }
 	resume := func(r *run) expectation {
-		return expectation{run: r, isExplicit: true, isRefused: isPast(r) || r.inputs.Examples != now.Examples}
+		return expectation{run: r, isExplicit: true, isRefused: r.isPast(c) || r.inputs.Examples != now.Examples}
 	}
 	givenUp := 0 // the directory has given up the runs that it found in the store
 	if n := m.names[c.Name]; n != nil {
@@ -152,26 +155,42 @@ func (m *model) expectRun(c Command, now Inputs) expectation {
 	hasOrigin := func(r *run) bool {
 		return r.after >= givenUp && r.first.Start == c.Start && r.first.Source == c.Source && (!r.isAnonymous || c.Start == StartFrom)
 	}
-	isSameJob := func(r *run) bool { return hasOrigin(r) && r.inputs.Examples == now.Examples }
+	// A job with --start-from first tries the source with which its run began.
+	ofKey := m.findRun(func(r *run) bool { return hasOrigin(r) && r.isOfKey(c.Name) })
+	if r := cmp.Or(ofKey, m.findRun(hasOrigin)); r != nil {
+		if e := m.expectAmong(hasOrigin, c, now, r.inputs.Source); e.run != nil && !e.fromOrigin {
+			return e
+		}
+	}
+	return m.expectAmong(hasOrigin, c, now, now.Source)
+}
+
+func (r *run) isOfKey(name string) bool { return IsKey(name) && r.lastWriter == name }
+
+// isPast reports whether a run has gone beyond the step at which a command stops.
+func (r *run) isPast(c Command) bool { return c.StopAt > 0 && r.highest() > c.StopAt }
+
+// expectAmong chooses among the runs from a command's origin. start is the version of the source
+// that --start-from puts into its job.
+func (m *model) expectAmong(hasOrigin func(*run) bool, c Command, now Inputs, start int) expectation {
+	isSameJob := func(r *run) bool {
+		return hasOrigin(r) && r.inputs.Examples == now.Examples && (c.Start != StartFrom || r.inputs.Source == start)
+	}
+	hasEnded := func(r *run) bool { return r.isComplete() || m.hasEndedAt(r, c.lastStep()) }
 	isStale := func(r *run) bool {
-		return hasOrigin(r) && r.isComplete() && now.Source != 0 && r.mayHaveOtherSource(now)
+		return hasOrigin(r) && !r.isOfKey(c.Name) && hasEnded(r) && now.Source != 0 && r.mayHaveOtherSource(now)
 	}
-	ofKey := m.findRun(func(r *run) bool { return isSameJob(r) && IsKey(c.Name) && r.lastWriter == c.Name })
+	ofKey := m.findRun(func(r *run) bool { return isSameJob(r) && r.isOfKey(c.Name) })
 	r := cmp.Or(ofKey, m.findRun(func(r *run) bool { return isSameJob(r) || isStale(r) }))
-	if r == nil {
-		return expectation{}
-	}
-	hasEnded := r.isComplete() || m.hasEndedAt(r, c.lastStep())
-	hasOtherSource := r.mayHaveOtherSource(now)
 	switch {
-	case r != ofKey && hasEnded && m.kind != BuiltIn:
+	case r == nil, isStale(r):
 		return expectation{}
-	case r != ofKey && hasEnded && hasOtherSource && now.Source != 0:
+	case m.kind != BuiltIn && hasEnded(r) && (r != ofKey || r.isPast(c)):
 		return expectation{}
-	case isPast(r) && (hasOtherSource || r.isComplete() && m.kind != BuiltIn):
+	case r.isPast(c) && r.mayHaveOtherSource(now):
 		return expectation{}
 	}
-	return expectation{run: r, fromOrigin: isPast(r)}
+	return expectation{run: r, fromOrigin: r.isPast(c)}
 }
 
 func (c Command) lastStep() int {
@@ -186,24 +205,12 @@ func (m *model) hasEndedAt(r *run, step int) bool {
 	return r.highest() == step && slices.Contains(r.ends, step)
 }
 
-// beginRun returns the run that a command begins. Attempts from the same state are one run if
-// nothing was stored between their beginnings.
+// beginRun returns the run that a command begins.
 func (m *model) beginRun(c Command, now Inputs) *run {
 	if c.Start == OwnStore {
 		c.Start = Plain
 	}
-	next := run{first: c, inputs: now, isAnonymous: c.Release == Release08}
-	for _, r := range m.runs {
-		if r.hasStored {
-			next.after++
-		}
-	}
-	for _, r := range m.runs {
-		if r.after == next.after && r.first.Start == c.Start && r.first.Longer == c.Longer && r.inputs.Source == now.Source {
-			*r = next
-			return r
-		}
-	}
-	m.runs = append(m.runs, &next)
-	return &next
+	r := &run{first: c, inputs: now, after: len(m.listRuns()), isAnonymous: c.Release == Release08}
+	m.runs = append(m.runs, r)
+	return r
 }
