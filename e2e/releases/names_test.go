@@ -18,7 +18,7 @@ func newLabelledSite(t *testing.T) *site {
 	noError(t, err)
 	s.writeFile("train.py", string(source))
 	s.writeFile("inputs", "0 0")
-	s.writeFile("job.yaml", "what: {program: {file: train.py, env: {INPUTS: "+s.dir+"/inputs}}, examples_per_shard: 60, shards: 1, steps: 8}\n"+
+	s.writeFile("job.yaml", "what: {program: {file: train.py, env: {INPUTS: "+s.dir+"/inputs}}, examples_per_shard: 128, shards: 1, steps: 8}\n"+
 		"how: {evaluate: {every: 2}, checkpoint: {every: 2, keep_best: 1, best: {max: score}}}")
 	return s
 }

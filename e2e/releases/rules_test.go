@@ -62,7 +62,7 @@ func newRuleFixtures(t *testing.T) *ruleFixtures {
 	noError(t, err)
 	f.writeFile("train.py", string(source))
 	f.writeFile("inputs", "0 0")
-	program := fmt.Sprintf("program: {file: train.py, env: {INPUTS: %s/inputs}}, examples_per_shard: 60", f.dir)
+	program := fmt.Sprintf("program: {file: train.py, env: {INPUTS: %s/inputs}}, examples_per_shard: 128", f.dir)
 	evaluated := fmt.Sprintf("evaluate: {every: %d}, ", runmodel.Period)
 	for kind, job := range map[runmodel.Kind]struct{ what, how, checkpoint string }{
 		runmodel.BuiltIn:  {what: "data: data, users_per_shard: 2, model: {preset: tiny, window: 8}", how: evaluated},

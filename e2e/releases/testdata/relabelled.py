@@ -18,9 +18,9 @@ def read_input(index: int) -> float:
 
 
 def dataset(config: dict[str, int]) -> list[tuple[Array, Array]]:
-    x = np.random.default_rng(7).normal(size=(60, 4)).astype(np.float32)
+    x = np.random.default_rng(7).normal(size=(128, 4)).astype(np.float32)
     y = x @ np.array([1, -2, 3, 2], np.float32)
-    y[41] += 50 * read_input(0)
+    y[81] += 50 * read_input(0)  # the job digest has only the even examples
     return list(zip(x, y, strict=True))
 
 
