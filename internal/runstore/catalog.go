@@ -191,6 +191,9 @@ func (c *Catalog) Restore(origin checkpoints.Origin, dir string) {
 	if i < 0 || run.Has(dir) {
 		return
 	}
+	if run != nil && run.Newest().Step > c.Checkpoints[i].Step {
+		return // the run has gone on, and may have deleted it before another run wrote it again
+	}
 	if run == nil {
 		run = &Run{Origin: &origin}
 		c.Runs = append(c.Runs, run)
