@@ -145,8 +145,8 @@ func (d *decoder) decodeField(path string, n *yaml.Node, v reflect.Value) {
 // parseTimeLimit is parseScalar for a time that may be "none". It refuses 0, which could mean no
 // time or no limit.
 func parseTimeLimit(text string, v reflect.Value) error {
-	if v.SetZero(); text != "none" && (parseScalar(text, v) != nil || v.IsZero()) {
-		return errors.New("a time as in 12h, or none")
+	if v.SetZero(); text != "none" && (parseScalar(rewriteTimeLimit(text), v) != nil || v.IsZero()) {
+		return errors.New("a time as in 12h, or none (1d12h, 36:00:00 and 1-12:00:00 work too)")
 	}
 	return nil
 }
