@@ -19,6 +19,9 @@ type WorkerKind struct {
 	AnyLabels  bool   // they have whichever labels a job needs
 	Class      string // empty: whichever numerics class a job needs
 	NoPrograms bool
+	// Max is the most workers that the caller would run. If it is set, jobs that are too large or
+	// that these workers refuse ask for fewer. View.Lenders must then have the caller.
+	Max *int
 }
 
 // includes reports whether a registered worker is of this kind. It may have further labels.
@@ -69,6 +72,7 @@ func (k *cluster) listPassingSupplies() (sizes []int) {
 // kind the jobs then have. actual is the allocation without them.
 func (k *cluster) countTaken(actual *cluster, kind WorkerKind, size int) (wanted int) {
 	v := k.v
+	withheld := actual.listWithheld(kind)
 	k.addSupply(kind, size)
 	for i, c := range k.claims {
 		if served := actual.claims[i]; c.isQueued() && served.size >= c.minSize() && !served.retries && !c.Demand.Mixed {
@@ -77,20 +81,27 @@ func (k *cluster) countTaken(actual *cluster, kind WorkerKind, size int) (wanted
 		if _, all, _ := k.findRefusals(c); all {
 			c.ceiling = max(c.minSize(), c.countMembers())
 		}
+		if withheld[c.Id] {
+			continue
+		}
 		if c.Demand.Device == kind.Device && (kind.AnyLabels || c.zone.contains(&logpb.Worker{Label: kind.Labels})) {
 			c.groups = k.listSuppliedGroups(c)
 		}
 	}
 	to := allocate(k)
+	taken := map[string]*claim{} // by real worker
 	for _, c := range k.claims {
 		staying := slices.DeleteFunc(c.listSeated(), func(id string) bool { _, moved := to[id]; return moved })
 		for _, id := range slices.Concat(staying, c.joiners) {
-			if k.isImaginary(id) || kind.includes(v.State.Worker(id)) {
+			if k.isImaginary(id) {
 				wanted++
+			} else if kind.includes(v.State.Worker(id)) {
+				wanted++
+				taken[id] = c
 			}
 		}
 	}
-	return wanted
+	return wanted + actual.countForRefused(kind, taken)
 }
 
 // imaginary begins the ids of the supply. No real id has it, since it is not UTF-8, and it sorts

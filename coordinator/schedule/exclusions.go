@@ -185,6 +185,15 @@ func (e *Exclusions) RecordRestart(now time.Time, worker string) {
 	}
 }
 
+// RecordRetry gives the workers that have refused a job another chance, at a person's request.
+func (e *Exclusions) RecordRetry(now time.Time, job string) {
+	for worker, x := range e.excluded[job] {
+		if x.Unable != "" {
+			e.exclude(job, worker, Exclusion{Until: now})
+		}
+	}
+}
+
 // Excluded returns the content of View.Excluded. Later calls do not change the returned map.
 func (e *Exclusions) Excluded() map[string]map[string]Exclusion { return e.excluded }
 

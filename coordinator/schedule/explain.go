@@ -54,6 +54,22 @@ func (r *reconciler) noteWaiting(c *claim, atHand int) {
 	r.noteReason(c, history.WaitsForWorkers(&s))
 }
 
+// noteLenders adds to the note of a job that lacks workers why lenders start none.
+func (r *reconciler) noteLenders(c *claim) {
+	if cause := r.out.Waits[c.Id].Cause; cause != history.CauseTooFewWorkers && cause != history.CauseInLine {
+		return
+	}
+	if capacity, exceeds := r.exceedsCapacity(c, r.lenders); exceeds {
+		r.out.Notes[c.Id] = history.WithCapacity(r.out.Notes[c.Id], capacity)
+		return
+	}
+	for _, l := range r.lenders {
+		if b := r.out.Backoffs[c.Id][l.key]; !b.isOpen() {
+			r.out.Notes[c.Id] = history.WithBackoff(r.out.Notes[c.Id], l.describe(), b.last, r.now, b.nextTrial)
+		}
+	}
+}
+
 // describeWorkers says why the workers with the job's labels and device do not serve it.
 func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 	s.Labels, s.NoLabels, s.Class = c.zone.text, len(c.zone.pools) == 0, c.kind.class

@@ -18,6 +18,7 @@ const Patience = 4
 func (r *reconciler) dismissIdle() {
 	r.out.IdleSince = make(map[string]time.Time, len(r.borrowed))
 	awaited := map[*pool]bool{}
+	spent := r.listSpent()
 	for _, o := range r.borrowed {
 		w, to := r.v.Workers[o.id], r.to[o.id]
 		since, known := r.v.IdleSince[o.id]
@@ -27,6 +28,11 @@ func (r *reconciler) dismissIdle() {
 		}
 		r.out.IdleSince[o.id] = since
 		isBusy := to != nil || w.Asked != "" || r.out.Prepares[o.id].Job != ""
+		if spent[o.id] && !isBusy && !r.holdsUnstored(w.Holding) && !r.hasUseFor(o.pool) {
+			r.out.Idle = append(r.out.Idle, o.id)
+			r.lost = append(r.lost, o.id)
+			continue
+		}
 		if r.now.Sub(since) < w.IdleLimit || isBusy || r.holdsUnstored(w.Holding) {
 			continue
 		}
@@ -45,6 +51,14 @@ func (k *cluster) awaitsPool(c *claim, p *pool) bool {
 	need := max(1, c.minSize()-c.size)
 	return c.size < c.maxSize() && c.share.size+need <= c.share.limit && !c.hasWish() &&
 		c.findGroup(p) != nil && k.accessOf(c, p) == usable
+}
+
+// hasUseFor reports whether a job that can get enough workers is waiting to use a pool.
+func (k *cluster) hasUseFor(p *pool) bool {
+	return slices.ContainsFunc(k.claims, func(c *claim) bool {
+		_, exceeds := k.exceedsCapacity(c, k.lenders)
+		return !exceeds && k.awaitsPool(c, p)
+	})
 }
 
 // holdsUnstored reports whether a former member has steps that are not stored, and that no intact

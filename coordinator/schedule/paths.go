@@ -74,6 +74,18 @@ func (p *Paths) read(job string) *pathRecord {
 	return cmp.Or(p.jobs[job], &noPaths)
 }
 
+// copyFindings returns a copy of the broken paths and the shunned machines, without the probes.
+func (p *Paths) copyFindings() *Paths {
+	if p == nil {
+		return nil
+	}
+	copied := &Paths{jobs: make(map[string]*pathRecord, len(p.jobs))}
+	for job, r := range p.jobs {
+		copied.jobs[job] = &pathRecord{broken: maps.Clone(r.broken), shunned: maps.Clone(r.shunned)}
+	}
+	return copied
+}
+
 func (p *Paths) open(job string) *pathRecord {
 	if p.jobs == nil {
 		p.jobs = map[string]*pathRecord{}

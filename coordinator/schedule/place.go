@@ -19,6 +19,9 @@ func (k *cluster) newGeneration(c *claim, ids []string) *logpb.Generation {
 		workers[i], order[i] = k.v.State.Worker(id), i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return compareRanks(workers[a], workers[b]) })
+	if c.isReversed {
+		slices.Reverse(order)
+	}
 	class := k.v.State.ClassFor(c.Job, workers[0].NumericsClass)
 	g := &logpb.Generation{
 		Number: before.GetNumber() + 1, NumericsClass: class, ResizedMs: before.GetResizedMs(), SplitSegments: true,

@@ -25,7 +25,7 @@ func reconcile(k *cluster, to allocation) Decision {
 		Notes: make(map[string]string, queued), Waits: make(map[string]Wait, queued),
 		Asks: map[string]Ask{}, Plans: map[string]Plan{},
 		Blamed: map[string][]Culprit{}, Prepares: map[string]Preparation{}, Dismissed: map[string]bool{},
-		Probes: map[string][]Path{}, FailedJoins: map[string]FailedJoin{},
+		Probes: map[string][]Path{}, FailedJoins: map[string]FailedJoin{}, Backoffs: Backoffs{},
 	}}
 	for _, c := range k.claims {
 		for _, g := range c.gives {
@@ -50,6 +50,12 @@ func reconcile(k *cluster, to allocation) Decision {
 		if !c.plan.Since.IsZero() {
 			c.plan.Joiners = c.joiners
 			r.out.Plans[c.Id] = c.plan
+		}
+	}
+	if len(k.lenders) > 0 {
+		for _, c := range k.claims {
+			r.reviewLenders(c)
+			r.noteLenders(c)
 		}
 	}
 	r.dismissIdle()

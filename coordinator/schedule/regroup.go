@@ -105,6 +105,7 @@ func (r *reconciler) resumeGang(c *claim, members []string, failed bool, restart
 // holds if a worker itself has a fault.
 func (r *reconciler) endIfUnable(c *claim) bool {
 	refusal, all, own := r.findRefusals(c)
+	own = own || r.v.Backoffs.recallsOutage(c.Id) // a lone trial may have met a bad machine
 	switch {
 	case !all || r.settling || c.countMembers() > 0:
 		return false
@@ -293,8 +294,14 @@ func (k *cluster) carryRestarts(c *claim) int32 {
 	if g == nil || c.madeStep || history.OfReason(c.Job).Cause == history.CauseRetried {
 		return 0
 	}
-	if slices.ContainsFunc(g.Members, func(m *logpb.Member) bool { return k.v.State.Worker(m.WorkerId).GetIncarnation() != m.Incarnation }) {
-		return g.Restarts + 1
+	// Borrowed workers that have refused the job are dismissed afterwards. It has not killed them.
+	reason := history.OfReason(c.Job)
+	wasRefused := reason.Cause == history.CauseUnable || reason.Cause == history.CauseTooFewWorkers && reason.Worker != ""
+	for _, m := range g.Members {
+		w := k.v.State.Worker(m.WorkerId)
+		if w.GetIncarnation() != m.Incarnation && (w != nil || !wasRefused) {
+			return g.Restarts + 1
+		}
 	}
 	return g.Restarts
 }

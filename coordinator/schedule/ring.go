@@ -12,6 +12,16 @@ import (
 // job may still train on a ring that avoids the broken paths. That is the last resort, since such a
 // gang may not survive the loss of a machine.
 
+// ringWay says in which direction the neighbours in a ring must be able to open connections. A
+// member dials only the next one, so a firewall may close the other direction.
+type ringWay int
+
+const (
+	bothWays ringWay = iota
+	forwards         // in the usual order of ranks
+	backwards
+)
+
 // settleForRing restricts a job to a single working ring of how.workers.min workers, and reports
 // whether it did so. out lists the workers that the best side excludes.
 func (k *cluster) settleForRing(c *claim, ends map[string]*end, out map[*end]bool) bool {
@@ -27,7 +37,14 @@ func (k *cluster) settleForRing(c *claim, ends map[string]*end, out map[*end]boo
 			return false
 		}
 	}
-	ring := k.findRing(c, able, weights)
+	var ring []*logpb.Worker
+	for _, way := range []ringWay{bothWays, forwards, backwards} {
+		ring = k.findRing(c, able, weights, way)
+		if ring != nil {
+			c.isReversed = way == backwards
+			break
+		}
+	}
 	if c.isRing = ring != nil; c.isRing {
 		for w := range k.v.State.Workers() {
 			c.cutOff[w.Id] = true
@@ -41,11 +58,18 @@ func (k *cluster) settleForRing(c *claim, ends map[string]*end, out map[*end]boo
 
 // findRing returns the ring with the most members, and then the most free workers, or nil. The
 // search is greedy, and keeps the order of ranks.
-func (k *cluster) findRing(c *claim, able []*logpb.Worker, weights map[string]*end) (best []*logpb.Worker) {
+func (k *cluster) findRing(c *claim, able []*logpb.Worker, weights map[string]*end, way ringWay) (best []*logpb.Worker) {
 	apart := map[[2]machine]bool{}
 	for _, path := range k.listBroken(c) {
-		a, b := k.findMachine(path[0]), k.findMachine(path[1])
-		apart[[2]machine{a, b}], apart[[2]machine{b, a}] = true, true
+		broken := c.paths.broken[path]
+		from := k.findMachine(broken.From)
+		to := k.findMachine(broken.To)
+		if way != backwards || !broken.BlocksOnlyDialling() {
+			apart[[2]machine{from, to}] = true
+		}
+		if way != forwards || !broken.BlocksOnlyDialling() {
+			apart[[2]machine{to, from}] = true
+		}
 	}
 	links := func(a, b *logpb.Worker) bool {
 		return !apart[[2]machine{machineOf(a), machineOf(b)}] && (c.Demand.Mixed ||

@@ -30,6 +30,7 @@ type simulation struct {
 	trace      []string
 	people     []string             // submit the jobs in turn
 	busyAt     map[string]time.Time // see sawDismissals
+	ownFaults  bool                 // workers that refuse a job blame an outage
 }
 
 type simWorker struct {
@@ -235,7 +236,7 @@ func (m *simulation) refuses(w *simWorker, j *logpb.Job) bool {
 
 func (m *simulation) recordRefusal(worker, job string) {
 	m.note("%s refuses %s", worker, job)
-	m.exclusions.RecordInability(m.now, job, worker, "refused", false)
+	m.exclusions.RecordInability(m.now, job, worker, "refused", m.ownFaults)
 	m.sawRefusal(worker, job)
 }
 
@@ -368,6 +369,7 @@ func (m *simulation) schedule() {
 				m.v.Workers[w.Id] = k
 			}
 		}
+		m.v.Backoffs = d.Backoffs
 		m.sawDismissals(d)
 		for _, c := range d.Commands {
 			m.deliverCommand(c)

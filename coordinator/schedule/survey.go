@@ -28,6 +28,8 @@ type cluster struct {
 	looks     int                  // how often the decision looked at a worker, which tests bound
 	borrowed  []offer              // free workers with an idle limit
 	supply    *pool                // imaginary workers; nil except in CountWanted
+	lenders   Lenders              // the recent ones
+	lent      map[string][]offer   // see listLent
 }
 
 // claim is a job that has workers or wants some.
@@ -46,7 +48,8 @@ type claim struct {
 	members   []offer         // see listMembers
 	grant
 
-	isRing bool // see findRing
+	isRing     bool // see findRing
+	isReversed bool // the ring works only against the usual order of ranks
 	// CountWanted may set these to override listGroups and maxSize.
 	groups  [][]*pool
 	ceiling int
@@ -69,6 +72,7 @@ type share struct {
 // surveyCluster looks at each job and each worker once, and inspects the gangs that are not intact.
 func surveyCluster(now time.Time, v View, policy Policy) *cluster {
 	k := &cluster{now: now, leased: now.Add(-policy.WorkerLease), v: v, policy: policy, knowing: map[string][]offer{}}
+	k.lenders = v.Lenders.listRecent(now)
 	k.listClaims()
 	k.markExclusions()
 	leading := now.Sub(v.Since)

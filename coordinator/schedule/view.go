@@ -9,6 +9,7 @@ package schedule
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
@@ -85,6 +86,19 @@ type View struct {
 	Plans     map[string]Plan      // of the decision before this one
 	IdleSince map[string]time.Time // of the decision before this one
 	Paths     *Paths               // may be nil
+	Lenders   Lenders
+	Backoffs  Backoffs // of the decision before this one
+}
+
+// Snapshot returns a view for CountWanted that stays the same while the leader goes on. It copies
+// only the fields that the leader changes in place.
+func (v View) Snapshot() View {
+	v.Workers = maps.Clone(v.Workers)
+	v.Trained = maps.Clone(v.Trained)
+	v.IdleSince = maps.Clone(v.IdleSince)
+	v.Backoffs = maps.Clone(v.Backoffs)
+	v.Paths = v.Paths.copyFindings()
+	return v
 }
 
 // Worker is the leader's knowledge of a worker, besides the registration.
@@ -94,6 +108,7 @@ type Worker struct {
 	AttachedAt  time.Time
 	Heard       time.Time // when the last message arrived
 	DetachedAt  time.Time // set if the worker is not attached
+	Closed      bool      // the worker has ended its stream in order
 	Draining    bool      // the worker wants no new generation
 	Holding     Holding
 	Prepared    string // the job that the worker is ready to train, or empty
@@ -169,6 +184,7 @@ type Decision struct {
 	// Workers that have reached their idle limit. They exit once Commands has removed them.
 	Idle      []string
 	IdleSince map[string]time.Time // by free worker with an idle limit; for the next View
+	Backoffs  Backoffs             // for the next View
 }
 
 // Wait has the fields of a note. docs/guides/trainer/jobs.md lists the causes.

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 )
@@ -24,6 +25,13 @@ type BrokenPath struct {
 	Address  string    // of To
 	Why      string
 	OneWay   bool // the probe in the other direction has passed
+}
+
+// BlocksOnlyDialling reports whether a connection works if To opens it. Other faults in one
+// direction, such as the loss of large packets, hit a connection whichever end has opened it.
+func (b BrokenPath) BlocksOnlyDialling() bool {
+	// Workers of all versions report a failed dial in one of these two ways.
+	return b.OneWay && (strings.HasPrefix(b.Why, "no connection") || strings.HasPrefix(b.Why, "dial "))
 }
 
 func (b BrokenPath) describe() string {
