@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -106,18 +107,32 @@ func (c *Coordinator) tryAssembleCluster() (done bool, err error) {
 	return false, c.foundCluster(answers)
 }
 
-// compareFlags warns of members with another --ring-encryption or --keep-ended. Once is enough: the
-// values change only with a restart, and of two nodes the one that starts later finds the other.
+// compareFlags warns of members with other cluster-wide settings, as soon as this node is a member
+// with or without a vote. Once is enough: the values change only with a restart, and of two nodes
+// the one that starts later finds the other.
 func (c *Coordinator) compareFlags() {
-	for _, n := range c.members() {
-		r, err := c.ask.ClusterAt(c.ctx, string(n.Address))
-		if err == nil && r.RingClear != nil && *r.RingClear != c.cfg.Policy.ClearRing {
-			c.cfg.Log.Warn("another coordinator has another --ring-encryption; the leader's value counts",
-				"coordinator", n.Address)
+	for !slices.ContainsFunc(c.members(), func(s raft.Server) bool { return string(s.ID) == c.disk.id }) {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-time.After(assembleEvery):
 		}
-		if err == nil && r.KeepEndedMs != nil && *r.KeepEndedMs != c.cfg.KeepEnded.Milliseconds() {
-			c.cfg.Log.Warn("another coordinator has another --keep-ended; jobs stay for the longest time, and for ever if one lacks the flag",
-				"coordinator", n.Address)
+	}
+	own, _ := (&service{c: c}).Cluster(c.ctx, nil) // it never fails
+	for _, n := range c.members() {
+		other, err := c.ask.ClusterAt(c.ctx, string(n.Address))
+		if err != nil {
+			continue
+		}
+		for _, d := range client.CompareSettings(own, other) {
+			effect := "the leader's value counts"
+			switch d.Flag {
+			case "--keep-ended":
+				effect = "jobs stay for the longest time, and for ever if one lacks the flag"
+			case "--raft-heartbeat":
+				effect = "the one with the shorter time may call needless elections"
+			}
+			c.cfg.Log.Warn("another coordinator has another "+d.Flag+"; "+effect, "coordinator", n.Address, "here", d.Own, "there", d.Other)
 		}
 	}
 }

@@ -128,6 +128,7 @@ func (l *leadership) detachWorker(sess *session) error {
 	delete(l.sessions, sess.id)
 	w := l.workers[sess.id]
 	w.Attached, w.DetachedAt = false, l.c.cfg.Now()
+	w.Closed = sess.closed.Load()
 	l.workers[sess.id] = w
 	if v := l.c.fsm.View(); !w.Draining && !l.isOver(w.Asked) && v.GangOf(sess.id) == nil {
 		return l.noteOnce(w.Asked, history.JoinerLost(sess.id, schedule.DescribeMachine(v.Worker(sess.id))))

@@ -69,6 +69,7 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 		if err != nil {
 			return nil, grpcError(err)
 		}
+		l.endBackoff(ctx, j.Id)
 		l.requestSchedule()
 		return &rpcpb.ChangeJobResponse{Job: l.describeJob(r.Job)}, nil
 	}

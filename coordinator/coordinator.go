@@ -93,9 +93,12 @@ func (c *Coordinator) startParts() error {
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	c.raft, err = raft.NewRaft(c.raftConfig(logger), c.fsm, entries, c.disk.log, c.disk.snapshots, c.net)
+	err = catchDamage(func() (err error) {
+		c.raft, err = raft.NewRaft(c.raftConfig(logger), c.fsm, entries, c.disk.log, c.disk.snapshots, c.net)
+		return err
+	})
 	if err != nil {
-		return fmt.Errorf("start raft: %w", err)
+		return fmt.Errorf("start raft in %s: %w", c.cfg.Dir, err)
 	}
 	c.ask, err = client.Dial(c.otherAddresses(), who, client.Options{Dialer: c.cfg.Dial, Attempt: time.Second})
 	if err != nil {
@@ -103,7 +106,8 @@ func (c *Coordinator) startParts() error {
 	}
 	c.serveGRPC(who)
 	c.leads.Go(c.leadTerms)
-	c.running.Go(func() { c.assembleCluster(); c.compareFlags() })
+	c.running.Go(c.assembleCluster)
+	c.running.Go(c.compareFlags)
 	c.running.Go(c.adaptElections)
 	c.cfg.Log.Info("coordinator serves", "address", c.addr, "id", c.disk.id)
 	return nil
@@ -151,6 +155,7 @@ var admits = map[string][]identity.Role{
 func (c *Coordinator) serveGRPC(who *identity.Identity) {
 	options := append(who.ServerOptions(c.guard, admits[identity.GRPC]...), hideCredentials()...)
 	c.grpc = grpc.NewServer(append(options,
+		grpc.ChainUnaryInterceptor(c.announceMembers),
 		grpc.MaxRecvMsgSize(4<<20),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: 5 * time.Minute, Time: 10 * time.Second, Timeout: 5 * time.Second,

@@ -49,7 +49,7 @@ func openDisk(dir string, logger hclog.Logger) (d *disk, err error) {
 	if d.snapshots, err = raft.NewFileSnapshotStoreWithLogger(dir, keptSnapshots, logger); err != nil {
 		return d, err
 	}
-	return d, d.loadID()
+	return d, catchDamage(d.loadID)
 }
 
 // loadID reads the node's id, or chooses one for a new node. It refuses a directory that has lost a

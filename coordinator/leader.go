@@ -60,9 +60,14 @@ type leadership struct {
 	waits     map[string]schedule.Wait
 	plans     map[string]schedule.Plan
 	idleSince map[string]time.Time
+	backoffs  schedule.Backoffs
 
 	exclusions schedule.Exclusions
 	paths      schedule.Paths
+
+	lenders  schedule.Lenders
+	demand   *demandSnapshot // nil: the next call needs a new one
+	counting chan struct{}   // shared; has a value while a caller computes the demand
 }
 
 // event is a function that handles one event in the loop. An error ends the term.
@@ -76,6 +81,7 @@ type knowledge struct {
 	halts    map[string]*rpcpb.Waiting
 	attached map[string]attachedWorker
 	loading  map[string]string // see listLoading
+	left     map[string]bool   // see listLeft
 }
 
 // attachedWorker is what the leader knows of a worker beyond the log.
@@ -126,7 +132,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 		c: c, term: term, began: time.Now(), since: c.cfg.Now(), events: make(chan event, maxEvents),
 		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
-		workers: map[string]schedule.Worker{}, jobs: map[string]*trackedJob{},
+		workers: map[string]schedule.Worker{}, jobs: map[string]*trackedJob{}, counting: make(chan struct{}, 1),
 	}
 	l.public.Store(&knowledge{})
 	c.running.Go(l.confirmCalls)
@@ -248,6 +254,7 @@ func (l *leadership) scheduleJobs() error {
 		l.withdrawPauses(d.Asks)
 		l.asks, l.notes, l.prepares, l.dismissed = d.Asks, d.Notes, d.Prepares, d.Dismissed
 		l.waits, l.plans, l.idleSince = d.Waits, d.Plans, d.IdleSince
+		l.backoffs = d.Backoffs
 		l.sendProbes(d.Probes)
 		for _, warning := range d.Warnings {
 			l.c.cfg.Log.Warn(warning)
@@ -313,7 +320,7 @@ func (l *leadership) scheduleView() schedule.View {
 	v := schedule.View{
 		State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{},
 		Unstored: map[string]time.Time{}, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(), Plans: l.plans,
-		Halted: map[string]uint64{}, Paths: &l.paths, IdleSince: l.idleSince,
+		Halted: map[string]uint64{}, Paths: &l.paths, IdleSince: l.idleSince, Lenders: l.lenders, Backoffs: l.backoffs,
 	}
 	for id, t := range l.jobs {
 		if p := t.progress; p != nil {
@@ -361,7 +368,7 @@ func (l *leadership) forgetPast() {
 func (l *leadership) publishKnowledge() {
 	old := l.public.Load()
 	p := &knowledge{
-		notes: l.notes, waits: l.waits, attached: old.attached, loading: l.listLoading(),
+		notes: l.notes, waits: l.waits, attached: old.attached, left: old.left, loading: l.listLoading(),
 		progress: make(map[string]*rpcpb.Progress, len(old.progress)), halts: map[string]*rpcpb.Waiting{},
 	}
 	for id, t := range l.jobs {
@@ -374,6 +381,7 @@ func (l *leadership) publishKnowledge() {
 	}
 	if l.attachedChanged {
 		l.attachedChanged, p.attached = false, make(map[string]attachedWorker, len(l.sessions))
+		p.left = l.listLeft()
 		for id, s := range l.sessions {
 			p.attached[id] = attachedWorker{l.workers[id].Draining, s.version, s.programs, &s.load}
 		}
@@ -384,6 +392,17 @@ func (l *leadership) publishKnowledge() {
 	l.public.Store(p)
 	l.drained.forgetAttached(p.attached)
 	l.c.changed.notifyAll()
+}
+
+// listLeft returns the workers that have stopped in order, and not for a fault of theirs.
+func (l *leadership) listLeft() map[string]bool {
+	left := map[string]bool{}
+	for id, w := range l.workers {
+		if w.Closed && w.Holding.Culprit != id {
+			left[id] = true
+		}
+	}
+	return left
 }
 
 // listLoading returns, by worker, the job that it prepares for, or whose new gang has not made a

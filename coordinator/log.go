@@ -53,10 +53,14 @@ func openLog(dir string, logger hclog.Logger) (l *nodeLog, err error) {
 	if l.opened, err = os.Stat(dir); err != nil {
 		return nil, err
 	}
-	if err = replaceSealedTail(dir, l.meta); err == nil {
+	err = catchDamage(func() (err error) {
+		if err := replaceSealedTail(dir, l.meta); err != nil {
+			return err
+		}
 		l.WAL, err = wal.Open(dir, wal.WithMetaStore(l.meta), wal.WithSegmentSize(segmentSize),
 			wal.WithLogger(logger), wal.WithMetricsCollector(l))
-	}
+		return err
+	})
 	if err != nil {
 		return nil, errors.Join(l.explainByDisk(err), l.meta.Close())
 	}
@@ -153,7 +157,8 @@ func (l *nodeLog) DeleteRange(first, last uint64) error {
 
 // errPartLost means that a node's directory lacks entries that the node had. The node may have
 // acknowledged the lost entries, so it must not vote.
-var errPartLost = errors.New("part of the directory was lost; empty it, and the node joins as a new one")
+var errPartLost = errors.New("part of the directory was lost; empty it, and the node joins as a new one. " +
+	"If no majority of the coordinators is intact, keep it, and see ringleader coordinator restore --help")
 
 // checkEntries returns errPartLost if entries are missing between the newest snapshot and the log,
 // or if both end before an entry that was stored.

@@ -115,6 +115,9 @@ func (s *service) commandOwnJob(
 	if err != nil {
 		return nil, grpcError(err)
 	}
+	if cmd.GetJobControlled().GetMayMove() { // workers of other classes suit the job now
+		l.endBackoff(ctx, j.Id)
+	}
 	l.requestSchedule()
 	return l.describeJob(r.Job), nil
 }
@@ -146,7 +149,8 @@ func (c *Coordinator) admitControl(ctx context.Context, j *logpb.Job, action rpc
 
 // RetryJob implements the service.
 func (s *service) RetryJob(ctx context.Context, req *rpcpb.RetryJobRequest) (*rpcpb.RetryJobResponse, error) {
-	j, err := s.commandOwnJob(ctx, req.Id, func(_ *leadership, j *logpb.Job, person string) (*logpb.Command, error) {
+	j, err := s.commandOwnJob(ctx, req.Id, func(l *leadership, j *logpb.Job, person string) (*logpb.Command, error) {
+		l.endBackoff(ctx, j.Id)
 		c := &logpb.JobRetried{JobId: j.Id, Person: person}
 		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: c}}, s.c.admitRetry(ctx, j, false)
 	})
@@ -183,7 +187,7 @@ func (s *service) WatchJob(req *rpcpb.WatchJobRequest, stream rpcpb.CoordinatorS
 		info.Events = info.Events[max(0, len(info.Events)-watchEvents):]
 		pause := (<-chan time.Time)(nil)
 		if reminded || !proto.Equal(info, sent) {
-			if err := stream.Send(&rpcpb.WatchJobResponse{Job: info}); err != nil {
+			if err := stream.Send(&rpcpb.WatchJobResponse{Job: info, Coordinators: s.c.listMemberAddresses()}); err != nil {
 				return err
 			}
 			sent, pause = info, time.After(rest-time.Duration(s.c.cfg.Now().UnixNano())%rest)
@@ -221,6 +225,7 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 		LeaderId: string(id), LeaderAddress: string(addr), SelfId: s.c.disk.id, Member: len(servers) > 0,
 		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: logVersion,
 		RingClear: new(s.c.cfg.Policy.ClearRing), KeepEndedMs: new(s.c.cfg.KeepEnded.Milliseconds()), NowMs: s.c.cfg.Now().UnixMilli(),
+		Stores: new(strings.ToValidUTF8(s.c.cfg.Stores, "?")), RaftHeartbeatMs: new(s.c.cfg.Raft.Heartbeat.Milliseconds()),
 	}
 	for _, n := range servers {
 		out.Coordinators = append(out.Coordinators,
@@ -239,7 +244,7 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 		info := &rpcpb.WorkerInfo{
 			Id: w.Id, Address: w.Address, Host: w.Host, Device: w.Device, NumericsClass: w.NumericsClass,
 			Attached: here, Draining: known.draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
-			Version: known.version, Programs: known.programs, Loading: public.loading[w.Id],
+			Version: known.version, Programs: known.programs, Loading: public.loading[w.Id], Left: public.left[w.Id],
 		}
 		if here {
 			info.Load = known.load.Load()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -27,6 +28,8 @@ type session struct {
 	over chan struct{} // closed by endStream
 	once sync.Once
 	err  error // status with which the stream ends; read after over
+
+	closed atomic.Bool // the worker has ended the stream in order
 
 	forks bool // see Register
 
@@ -117,10 +120,12 @@ func (s *service) Attach(stream rpcpb.CoordinatorService_AttachServer) error {
 
 func (s *service) receiveMessages(stream rpcpb.CoordinatorService_AttachServer, l *leadership, sess *session) {
 	ctx := stream.Context()
+	var announced []string // the coordinators that the worker knows
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			// the worker closed its side; its earlier messages are already in the loop's queue
+			sess.closed.Store(true)
 			sess.endStream(nil)
 			return
 		}
@@ -134,7 +139,12 @@ func (s *service) receiveMessages(stream rpcpb.CoordinatorService_AttachServer, 
 		}
 		if b := m.GetHeartbeat(); b != nil {
 			sess.storeLoad(b.Load)
-			sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Heartbeat{Heartbeat: &rpcpb.Heartbeat{Count: b.Count}}})
+			answer := &rpcpb.Heartbeat{Count: b.Count}
+			if members := s.c.listMemberAddresses(); !slices.Equal(members, announced) {
+				answer.Coordinators = members
+				announced = members
+			}
+			sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Heartbeat{Heartbeat: answer}})
 		}
 		if !l.postEvent(ctx, func() error { return l.handleMessage(sess, m) }) {
 			return

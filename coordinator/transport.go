@@ -2,6 +2,8 @@ package coordinator
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -20,6 +22,9 @@ import (
 
 // maxID is the longest id that fits into a server's name.
 const maxID = 63
+
+var errOtherNode = errors.New("the coordinator there has another id, as after the loss of its --data-dir; " +
+	"a leader admits it again, but a lost majority needs ringleader coordinator backup --data-dir and coordinator restore")
 
 // streams is the StreamLayer of Raft's transport: incoming from the gate, outgoing by ID@ADDRESS.
 type streams struct {
@@ -43,6 +48,9 @@ func (s streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Con
 	conn, err := s.who.Connect(ctx, raw, identity.Raft, identity.Coordinator, id)
 	if err != nil {
 		raw.Close()
+		if errors.As(err, new(x509.HostnameError)) { // the key is right, and the id is not
+			err = errOtherNode
+		}
 		return nil, fmt.Errorf("dial coordinator %s at %s: %w", id, addr, err)
 	}
 	return conn, nil

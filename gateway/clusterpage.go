@@ -36,10 +36,13 @@ type workerRow struct {
 	Pace    string // beside the others of its gang
 }
 
-// Activity is the worker's state, or "loading".
+// Activity is the worker's state, "loading" or "left".
 func (w workerRow) Activity() string {
 	if w.Loading != "" {
 		return "loading"
+	}
+	if w.Left {
+		return "left"
 	}
 	return w.ShownState()
 }

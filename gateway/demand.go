@@ -25,7 +25,9 @@ func getDemand(r *http.Request, s *session) (any, error) {
 	if err != nil {
 		return nil, refuseValue("no_programs", q.Get("no_programs"), "true or false")
 	}
-	kind, err := api.DemandQuery{Device: cmp.Or(q.Get("device"), "cpu"), Labels: q["label"], Class: q.Get("class"), NoPrograms: noPrograms}.Request()
+	kind, err := api.DemandQuery{
+		Device: cmp.Or(q.Get("device"), "cpu"), Labels: q["label"], Class: q.Get("class"), NoPrograms: noPrograms, Max: q.Get("max"),
+	}.Request()
 	if e, ok := errors.AsType[*api.ValueError](err); ok {
 		return nil, refuseValue(e.Field, e.Value, e.Allowed)
 	}

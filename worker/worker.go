@@ -102,6 +102,10 @@ type Config struct {
 	// MeasureUsage returns the CPU time of the worker and its programs so far, and their bytes of
 	// memory. If it is nil, the worker reports no load.
 	MeasureUsage func() (cpu time.Duration, memory int64)
+	// LearnCoordinators and LearnedCoordinators let a worker that is started again find a cluster
+	// whose coordinators were replaced. See Learn and Learned in client.Options; optional.
+	LearnCoordinators   func(addrs []string)
+	LearnedCoordinators []string
 }
 
 // validate returns an error for each required field that is missing.
@@ -169,7 +173,9 @@ func Run(ctx context.Context, cfg Config) error {
 	defer a.peers.close()
 	defer func() { a.closeReplica(a.currentReplica()) }()
 
-	cl, err := client.Dial(cfg.Coordinators, self, client.Options{Dialer: cfg.Dial, Intercept: cfg.Intercept})
+	cl, err := client.Dial(cfg.Coordinators, self, client.Options{
+		Dialer: cfg.Dial, Intercept: cfg.Intercept, Learn: cfg.LearnCoordinators, Learned: cfg.LearnedCoordinators,
+	})
 	if err != nil {
 		return errors.Join(err, cfg.Listener.Close())
 	}

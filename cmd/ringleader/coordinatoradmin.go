@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 func coordinatorList() *cobra.Command {
@@ -28,7 +30,10 @@ the exit code is 4.
 
 STATE is leads, follows, listens (a follower without a vote yet), waits (not yet
 a member), away (a member that does not answer) or unknown (an address of
---coordinators that does not answer and is not a member's).`,
+--coordinators that does not answer and is not a member's).
+
+A warning names each coordinator whose --stores, --ring-encryption, --keep-ended or
+--raft-heartbeat differs from the leader's.`,
 		Example: "  ringleader coordinator list",
 	}
 	addJSONSwitch(cmd, &asJSON)
@@ -48,18 +53,43 @@ a member), away (a member that does not answer) or unknown (an address of
 			}
 			return row
 		})
+		for _, c := range list {
+			if c.Differences != "" {
+				fmt.Fprintf(stderr, "ringleader: warning: coordinator %s: %s\n", c.Address, printable.Escape(c.Differences))
+			}
+		}
 		if err == nil && !slices.ContainsFunc(list, func(c api.Coordinator) bool { return c.State == "leads" }) {
-			err = errors.New("no coordinator leads; a majority of the coordinators must run and reach each other")
+			err = explainNoLeader(list)
 		}
 		return err
 	})
+}
+
+// explainNoLeader says why none of the coordinators leads, and what to do.
+func explainNoLeader(list []api.Coordinator) error {
+	const remedy = `stop all coordinators, run "ringleader coordinator backup --data-dir" on a survivor, and then "ringleader coordinator restore"`
+	var lost []string
+	others := 0
+	for _, c := range list {
+		if c.LostLog {
+			lost = append(lost, c.Address)
+		} else if c.State == "follows" || c.State == "away" {
+			others++
+		}
+	}
+	if len(lost) > 0 && len(lost) >= others {
+		return fmt.Errorf("no coordinator leads, and no majority is left: the --data-dir of %s has lost its log; bring the directories back, or %s",
+			strings.Join(lost, " and "), remedy)
+	}
+	return errors.New("no coordinator leads; a majority of the coordinators must run and reach each other. If a majority is lost for good, " + remedy)
 }
 
 func coordinatorRemove() *cobra.Command {
 	return clusterCommand(&cobra.Command{
 		Use: "remove ADDRESS", Short: "Remove a stopped coordinator from its cluster permanently",
 		Long: `
-A stopped coordinator still counts in every majority until it is removed.
+A stopped coordinator still counts in every majority until it is removed. If a new
+member is waiting to take over its vote, the command waits up to 30 s for that.
 
 Do not remove a coordinator that will restart at its old address. It becomes a
 member again automatically, even if its disk was lost.`,
@@ -68,6 +98,7 @@ member again automatically, even if its disk was lost.`,
 		err := cl.RemoveCoordinator(ctx, args[0])
 		if err == nil {
 			fmt.Fprintf(out, "%s is removed\n", args[0])
+			awaitVotes(ctx, cl)
 		}
 		return err
 	})

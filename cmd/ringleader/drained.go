@@ -69,7 +69,9 @@ func (w *workerFlags) dialDrained(log *slog.Logger) (_ *client.Client, self *rpc
 		return nil, nil, err
 	}
 	// The short timeout keeps the looks at the file frequent while no leader answers.
-	cl, err := client.Dial(w.cluster.coordinators, who, client.Options{Timeout: 3 * time.Second, Attempt: time.Second})
+	options := client.Options{Timeout: 3 * time.Second, Attempt: time.Second}
+	options.Learned, options.Learn = recallCoordinators(w.dir, w.cluster.coordinators, log)
+	cl, err := client.Dial(w.cluster.coordinators, who, options)
 	return cl, self, err
 }
 

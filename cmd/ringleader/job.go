@@ -25,7 +25,7 @@ Where a command takes the ID of a job, it also takes the job's key.`,
 		jobPause(),
 		jobControl("resume", "Continue a paused job, or move one to upgraded workers", resumeJob),
 		jobCancel(),
-		jobControl("retry", "Continue a failed or cancelled job from its newest checkpoint", (*client.Client).Retry),
+		jobControl("retry", "Continue a failed or cancelled job from its newest checkpoint, or ask the pools again", (*client.Client).Retry),
 		jobKeep(), jobDelete())
 }
 

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -186,6 +187,7 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 			return cfg, err
 		}
 	}
+	cfg.LearnedCoordinators, cfg.LearnCoordinators = recallCoordinators(w.dir, cfg.Coordinators, cfg.Log)
 	cfg.ID = ringleader.WorkerID(w.id)
 	w.sources = sources.Opener{CacheDir: filepath.Join(cmp.Or(w.cache, w.dir), "data"), Log: cfg.Log,
 		CacheLimit: dataset.CacheLimit{Bytes: w.cacheGiB << 30, Age: w.cacheAge},
@@ -231,11 +233,14 @@ func (w *workerFlags) programUser() string {
 
 func (w *workerFlags) openListener(ctx context.Context, cfg *worker.Config) (err error) {
 	if w.bind == "" {
-		if err := awaitRoute(ctx, cfg.Coordinators, net.Dial, cfg.Log); err != nil {
+		if err := awaitRoute(ctx, slices.Concat(cfg.Coordinators, cfg.LearnedCoordinators), net.Dial, cfg.Log); err != nil {
 			return err
 		}
 	}
 	outward := findOutwardAddress(cfg.Coordinators)
+	if outward == "" && !slices.ContainsFunc(cfg.Coordinators, loopback.IsHost) {
+		outward = findOutwardAddress(cfg.LearnedCoordinators) // the configured names may be gone
+	}
 	if w.bind == "" {
 		w.bind = net.JoinHostPort(cmp.Or(outward, "127.0.0.1"), "0")
 	}

@@ -37,8 +37,8 @@ func workerList() *cobra.Command {
 }
 
 func workerDrain() *cobra.Command {
-	return clusterCommand(&cobra.Command{
-		Use: "drain ID", Short: "Stop a worker after its current step",
+	return workerOrHostCommand(&cobra.Command{
+		Use: "drain [ID]", Short: "Stop a worker, or all of a machine, after the current step",
 		Long: `
 The gang continues without the worker and loses no step. If the gang becomes
 smaller than how.workers.min, the job waits for another worker.
@@ -46,8 +46,8 @@ smaller than how.workers.min, the job waits for another worker.
 The command ends when the worker has left the cluster. If a supervisor starts the worker
 again, it stays drained until "ringleader worker undrain". SIGTERM also stops a worker
 gracefully, but lets it rejoin after a restart.`,
-		Example: "  ringleader worker drain w-abcdefghij",
-	}, listAttachedWorkers, drainWorker)
+		Example: "  ringleader worker drain w-abcdefghij\n  ringleader worker drain --host gpu7",
+	}, listAttachedWorkers, drainWorker, drainHost)
 }
 
 // drainWorker repeats the request until the worker has left, because a leader may fail before it
@@ -74,15 +74,15 @@ func drainWorker(ctx context.Context, cl *client.Client, args []string, out io.W
 }
 
 func workerUndrain() *cobra.Command {
-	return clusterCommand(&cobra.Command{
-		Use: "undrain ID", Short: "Let a drained worker work again",
+	return workerOrHostCommand(&cobra.Command{
+		Use: "undrain [ID]", Short: "Let a drained worker, or all of a machine, work again",
 		Long: `
 The worker must be running, and shown as drained by "worker list". The command ends when
 the worker has joined the cluster.
 
 Removing the file "drained" in the worker's --dir does the same.`,
-		Example: "  ringleader worker undrain w-abcdefghij",
-	}, listDrainedWorkers, undrainWorker)
+		Example: "  ringleader worker undrain w-abcdefghij\n  ringleader worker undrain --host gpu7",
+	}, listDrainedWorkers, undrainWorker, undrainHost)
 }
 
 // How long worker undrain waits for a worker.

@@ -21,6 +21,9 @@ func workerWanted() *cobra.Command {
 The flags describe the workers that you could start. The number includes those
 that are busy already, so subtract your running and pending workers from it.
 
+A pool should pass --max. A job then asks for no workers if all pools together are
+too small for it, and only now and then if this pool's workers refuse it.
+
 Without a leader, the command fails and prints no number.`,
 		Example: "  ringleader worker wanted --device cuda --label gpu=h100",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,6 +49,7 @@ Without a leader, the command fails and prints no number.`,
 	f.StringArrayVar(&query.Labels, "label", nil, "NAME=VALUE: label of the workers (repeatable)")
 	f.StringVar(&query.Class, "class", "", "NAME: numerics class of the workers (default: whichever a job needs)")
 	f.BoolVar(&query.NoPrograms, "no-programs", false, "the workers run without --allow-programs")
+	f.StringVar(&query.Max, "max", "", "N: the most workers that your pool runs (default: no limit)")
 	addJSONSwitch(cmd, &asJSON)
 	cluster.registerFlags(cmd)
 	return cmd

@@ -267,6 +267,7 @@ func (a *Attachment) runSession(ctx context.Context, conn *grpc.ClientConn, rela
 		} else if m.GetHeartbeat() == nil {
 			a.emitEvent(ctx, Event{Message: m})
 		}
+		a.c.learnMembers(m.GetHeartbeat().GetCoordinators())
 		silence.Reset(a.c.o.Attempt)
 	}
 }

@@ -42,6 +42,12 @@ type Options struct {
 	Dialer func(ctx context.Context, addr string) (net.Conn, error)
 	// Intercept wraps the streams to coordinators; nil: nothing does. Tests set it.
 	Intercept grpc.StreamClientInterceptor
+	// Learn is called with the coordinators beyond the configured ones, whenever a leader reports
+	// a change; optional.
+	Learn func(addrs []string)
+	// Learned is what Learn has told an earlier client. The client tries learned addresses only if
+	// no configured one answers.
+	Learned []string
 }
 
 func (o Options) withDefaults() Options {
@@ -62,11 +68,12 @@ type Client struct {
 
 	attached atomic.Pointer[grpc.ClientConn] // on which the leader has registered this worker
 
-	mu     sync.Mutex
-	conns  map[string]*grpc.ClientConn
-	leader string // address that last led or was last named as the leader; empty: unknown
-	turn   int    // index in addrs of the last address that was tried
-	closed bool
+	mu      sync.Mutex
+	conns   map[string]*grpc.ClientConn
+	leader  string // address that last led or was last named as the leader; empty: unknown
+	turn    int    // index in addrs of the last address that was tried
+	closed  bool
+	learned []string // see learnMembers
 }
 
 // Dial returns a client for the coordinators at addrs (HOST:PORT). The client connects on its first
@@ -75,7 +82,9 @@ func Dial(addrs []string, who *identity.Identity, o Options) (*Client, error) {
 	if err := CheckAddresses(addrs); err != nil {
 		return nil, fmt.Errorf("dial coordinators: %w", err)
 	}
-	return &Client{who: who, o: o.withDefaults(), addrs: slices.Clone(addrs), conns: map[string]*grpc.ClientConn{}}, nil
+	c := &Client{who: who, o: o.withDefaults(), addrs: slices.Clone(addrs), conns: map[string]*grpc.ClientConn{}}
+	c.learned = c.selectLearned(o.Learned)
+	return c, nil
 }
 
 // CheckAddresses returns an error if there is no address, or if an address is not HOST:PORT.
@@ -307,10 +316,10 @@ const (
 )
 
 // closeStaleConnections closes connections to former leaders that are not among the configured
-// addresses.
+// or learned addresses.
 func (c *Client) closeStaleConnections() {
 	for a, conn := range c.conns {
-		if a != c.leader && !slices.Contains(c.addrs, a) {
+		if a != c.leader && !slices.Contains(c.addrs, a) && !slices.Contains(c.learned, a) {
 			_ = conn.Close() // a call that still uses the connection is repeated
 			delete(c.conns, a)
 		}

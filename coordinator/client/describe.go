@@ -19,8 +19,11 @@ type Description struct {
 // DescribeAll asks each known coordinator to describe the cluster, and then the coordinators that
 // the answers name. DescribeAll also works without a leader. The result is sorted by address.
 func (c *Client) DescribeAll(ctx context.Context) []Description {
-	var all []Description
-	for addrs := slices.Clone(c.addrs); len(addrs) > 0; {
+	all := c.describeAt(ctx, c.addrs)
+	if !slices.ContainsFunc(all, func(d Description) bool { return d.Err == nil }) {
+		all = append(all, c.describeAt(ctx, c.listLearned())...)
+	}
+	for addrs := unaskedCoordinators(all); len(addrs) > 0; {
 		all = append(all, c.describeAt(ctx, addrs)...)
 		addrs = unaskedCoordinators(all)
 	}

@@ -38,6 +38,9 @@ type leaderSearch struct {
 	wait     time.Duration
 	answers  map[string]error
 	patient  bool // a leader was found before: refusals may pass, and do not end the search
+
+	firstFailure time.Time // since a leader was last found
+	fallback     []string  // learned addresses that come before the next configured one
 }
 
 const (
@@ -57,6 +60,12 @@ func (s *leaderSearch) nextAddress() string {
 	if c.leader != "" {
 		return c.leader
 	}
+	if len(s.fallback) > 0 {
+		addr := s.fallback[0]
+		s.fallback = s.fallback[1:]
+		s.asked-- // a round counts only the configured addresses
+		return addr
+	}
 	c.turn = (c.turn + 1) % len(c.addrs)
 	return c.addrs[c.turn]
 }
@@ -68,6 +77,7 @@ func (s *leaderSearch) rememberLeader(addr string) {
 	s.c.leader = addr
 	s.c.closeStaleConnections()
 	s.asked, s.followed, s.wait, s.patient = 0, 0, firstWait, true
+	s.fallback = nil
 	clear(s.answers)
 }
 
@@ -76,6 +86,9 @@ func (s *leaderSearch) rememberLeader(addr string) {
 func (s *leaderSearch) handleFailure(ctx context.Context, addr string, err error) error {
 	if isFinal(err) {
 		return err
+	}
+	if len(s.answers) == 0 {
+		s.firstFailure = time.Now()
 	}
 	to := ""
 	if r, ok := errors.AsType[*redirect](err); ok && checkAddress(r.to) == nil && r.to != addr {
@@ -91,7 +104,7 @@ func (s *leaderSearch) handleFailure(ctx context.Context, addr string, err error
 	}
 	s.c.mu.Unlock()
 	// An attempt that the end of the search cuts short says less than the answer before.
-	if known := s.answers[addr] != nil; known && ctx.Err() == nil || !known && len(s.answers) < 16 {
+	if known := s.answers[addr] != nil; known && ctx.Err() == nil || !known && len(s.answers) < 16+maxLearned {
 		s.answers[addr] = err
 	}
 	if !s.patient && s.isRefusedByAll() {
@@ -106,6 +119,9 @@ func (s *leaderSearch) handleFailure(ctx context.Context, addr string, err error
 		return ctx.Err()
 	}
 	s.asked, s.followed = 0, 0
+	if len(s.fallback) == 0 && s.hasExhaustedConfigured() {
+		s.fallback = s.c.listLearned()
+	}
 	// Half of the wait is random, so that many workers do not reconnect at the same moment.
 	d := s.wait/2 + mrand.N(s.wait/2)
 	s.wait = min(2*s.wait, lastWait)
@@ -283,6 +299,7 @@ func callOnce[A any](ctx context.Context, c *Client, addr string, m call[A]) (*A
 	defer cancel()
 	var trailer metadata.MD
 	answer, err := m(ctx, conn, grpc.Trailer(&trailer))
+	c.learnMembers(trailer.Get(MembersTrailer))
 	return answer, readAnswer(err, trailer)
 }
 

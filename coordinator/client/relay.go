@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -110,7 +111,7 @@ func (c *Client) reachesLeader(ctx context.Context) bool {
 	}
 	var found atomic.Bool
 	var pings sync.WaitGroup
-	for _, addr := range c.addrs {
+	for _, addr := range slices.Concat(c.addrs, c.listLearned()) {
 		pings.Go(func() {
 			err := ping(addr)
 			if r, ok := errors.AsType[*redirect](err); ok && checkAddress(r.to) == nil {

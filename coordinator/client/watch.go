@@ -85,6 +85,7 @@ func (w *watch) followAt(ctx context.Context, addr string) (heard bool, err erro
 			return heard, cmp.Or(context.Cause(ctx), readAnswer(err, stream.Trailer()))
 		}
 		silence.Reset(3 * WatchInterval)
+		w.c.learnMembers(m.Coordinators)
 		if !heard {
 			heard = true
 			w.search.rememberLeader(addr)

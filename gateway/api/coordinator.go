@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,6 +26,10 @@ type Coordinator struct {
 	// KeepEndedSeconds is its --keep-ended. It is missing without the flag, and for earlier
 	// versions.
 	KeepEndedSeconds int64 `json:"keep_ended_s,omitempty"`
+	// Differences names the cluster-wide flags in which it differs from the leader, for people.
+	Differences string `json:"differences,omitempty"`
+	// LostLog says that it has an empty directory, and the address of a voter that had a log.
+	LostLog bool `json:"lost_log,omitempty"`
 }
 
 // ListCoordinators asks each coordinator, so it also works without a leader. It returns an error
@@ -48,10 +53,35 @@ func ListCoordinators(ctx context.Context, cl *client.Client) ([]Coordinator, er
 			list = append(list, Coordinator{
 				Address: d.Address, State: coordinatorState(d.Cluster), Index: d.Cluster.AppliedIndex, ID: d.Cluster.SelfId,
 				KeepEndedSeconds: d.Cluster.GetKeepEndedMs() / 1000,
+				Differences:      describeDifferences(all, d), LostLog: hasLostLog(all, d),
 			})
 		}
 	}
 	return list, nil
+}
+
+// describeDifferences compares a coordinator with the leader, or else with the first that answers.
+func describeDifferences(all []client.Description, own client.Description) string {
+	i := slices.IndexFunc(all, func(d client.Description) bool { return d.Err == nil && d.Cluster.LeaderId == d.Cluster.SelfId })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(d client.Description) bool { return d.Err == nil })
+	}
+	var texts []string
+	for _, d := range client.CompareSettings(own.Cluster, all[i].Cluster) {
+		texts = append(texts, fmt.Sprintf("%s is %s, but %s on %s", d.Flag, d.Own, d.Other, all[i].Address))
+	}
+	return strings.Join(texts, "; ")
+}
+
+func hasLostLog(all []client.Description, own client.Description) bool {
+	for _, d := range all {
+		for _, n := range d.Cluster.GetCoordinators() {
+			if n.Voter && n.Address == own.Address && n.Id != own.Cluster.SelfId {
+				return !own.Cluster.Member
+			}
+		}
+	}
+	return false
 }
 
 // isMember reports whether a coordinator names the address as that of a member. It also returns

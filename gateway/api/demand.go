@@ -2,6 +2,7 @@ package api
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -20,6 +21,7 @@ type DemandQuery struct {
 	Labels     []string // NAME=VALUE
 	Class      string
 	NoPrograms bool
+	Max        string // the most workers of the caller's pool, as it was typed; empty: no limit
 }
 
 var deviceName = regexp.MustCompile(`^(cpu|cuda(:[0-9]+)?)$`)
@@ -36,5 +38,13 @@ func (q DemandQuery) Request() (*rpcpb.GetDemandRequest, error) {
 		return nil, &ValueError{Field: "class", Value: q.Class, Allowed: "a numerics class, as `worker list` shows it"}
 	}
 	device, _, _ := strings.Cut(q.Device, ":")
-	return &rpcpb.GetDemandRequest{Device: device, Label: labels.Map(), NumericsClass: q.Class, NoPrograms: q.NoPrograms}, nil
+	req := &rpcpb.GetDemandRequest{Device: device, Label: labels.Map(), NumericsClass: q.Class, NoPrograms: q.NoPrograms}
+	if q.Max != "" {
+		limit, err := strconv.ParseInt(q.Max, 10, 32)
+		if err != nil || limit < 0 {
+			return nil, &ValueError{Field: "max", Value: q.Max, Allowed: "a number of workers, from 0 to 2147483647"}
+		}
+		req.Max = new(int32(limit))
+	}
+	return req, nil
 }

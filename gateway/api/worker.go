@@ -32,6 +32,8 @@ type Worker struct {
 	Load *Load `json:"load,omitempty"`
 	// Loading is the id of the job whose environment, data or state the worker is loading.
 	Loading string `json:"loading,omitempty"`
+	// Left says that the worker has stopped in order, as after SIGTERM. Its State is away.
+	Left bool `json:"left,omitempty"`
 }
 
 // Load is what a worker and its programs have used in the last seconds.
@@ -80,7 +82,7 @@ func DescribeWorkers(workers []*rpcpb.WorkerInfo) []Worker {
 		}
 		list = append(list, Worker{
 			w.Id, workerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
-			w.Version, describePrograms(w), w.Drained, describeLoad(w.Load), w.Loading,
+			w.Version, describePrograms(w), w.Drained, describeLoad(w.Load), w.Loading, w.Left,
 		})
 	}
 	return list

@@ -30,6 +30,9 @@ type GetDemandRequest struct {
 	NumericsClass string                 `protobuf:"bytes,3,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"`                                      // empty: whichever class a job needs
 	NoPrograms    bool                   `protobuf:"varint,4,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the workers refuse jobs with a what.program
 	AnyLabels     bool                   `protobuf:"varint,5,opt,name=any_labels,json=anyLabels,proto3" json:"any_labels,omitempty"`                                                 // the workers have whichever labels a job needs
+	// The most workers that the caller would run. With it, jobs that cannot train on them ask for
+	// fewer. Version 0.9 ignores it.
+	Max           *int32 `protobuf:"varint,6,opt,name=max,proto3,oneof" json:"max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -97,6 +100,13 @@ func (x *GetDemandRequest) GetAnyLabels() bool {
 		return x.AnyLabels
 	}
 	return false
+}
+
+func (x *GetDemandRequest) GetMax() int32 {
+	if x != nil && x.Max != nil {
+		return *x.Max
+	}
+	return 0
 }
 
 type GetDemandResponse struct {
@@ -184,7 +194,7 @@ var File_rpcpb_demand_proto protoreflect.FileDescriptor
 
 const file_rpcpb_demand_proto_rawDesc = "" +
 	"\n" +
-	"\x12rpcpb/demand.proto\x12\x11ringleader.rpc.v1\"\x91\x02\n" +
+	"\x12rpcpb/demand.proto\x12\x11ringleader.rpc.v1\"\xb0\x02\n" +
 	"\x10GetDemandRequest\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12D\n" +
 	"\x05label\x18\x02 \x03(\v2..ringleader.rpc.v1.GetDemandRequest.LabelEntryR\x05label\x12%\n" +
@@ -192,11 +202,13 @@ const file_rpcpb_demand_proto_rawDesc = "" +
 	"\vno_programs\x18\x04 \x01(\bR\n" +
 	"noPrograms\x12\x1d\n" +
 	"\n" +
-	"any_labels\x18\x05 \x01(\bR\tanyLabels\x1a8\n" +
+	"any_labels\x18\x05 \x01(\bR\tanyLabels\x12\x15\n" +
+	"\x03max\x18\x06 \x01(\x05H\x00R\x03max\x88\x01\x01\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x06\n" +
+	"\x04_max\"+\n" +
 	"\x11GetDemandResponse\x12\x16\n" +
 	"\x06wanted\x18\x01 \x01(\x05R\x06wanted\"\t\n" +
 	"\aDismiss2g\n" +
@@ -238,6 +250,7 @@ func file_rpcpb_demand_proto_init() {
 	if File_rpcpb_demand_proto != nil {
 		return
 	}
+	file_rpcpb_demand_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1759,6 +1759,7 @@ func (x *WatchJobRequest) GetPauseMs() int32 {
 type WatchJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           *JobInfo               `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Coordinators  []string               `protobuf:"bytes,110,rep,name=coordinators,proto3" json:"coordinators,omitempty"` // the addresses of all coordinators
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1796,6 +1797,13 @@ func (*WatchJobResponse) Descriptor() ([]byte, []int) {
 func (x *WatchJobResponse) GetJob() *JobInfo {
 	if x != nil {
 		return x.Job
+	}
+	return nil
+}
+
+func (x *WatchJobResponse) GetCoordinators() []string {
+	if x != nil {
+		return x.Coordinators
 	}
 	return nil
 }
@@ -2706,9 +2714,10 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\"<\n" +
 	"\x0fWatchJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
-	"\bpause_ms\x18\x02 \x01(\x05R\apauseMs\"@\n" +
+	"\bpause_ms\x18\x02 \x01(\x05R\apauseMs\"d\n" +
 	"\x10WatchJobResponse\x12,\n" +
-	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\"Y\n" +
+	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\x12\"\n" +
+	"\fcoordinators\x18n \x03(\tR\fcoordinators\"Y\n" +
 	"\x11ControlJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x1c.ringleader.rpc.v1.JobActionR\x06action\"B\n" +

@@ -181,11 +181,13 @@ type ClusterResponse struct {
 	RingClear  *bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3,oneof" json:"ring_clear,omitempty"` // flag --ring-encryption is off; absent in earlier versions
 	// Workers that were started again after a drain, and wait. Only the leader knows them. For a
 	// while, such a worker is also among workers, where it is not attached.
-	DrainedWorkers []*WorkerInfo `protobuf:"bytes,11,rep,name=drained_workers,json=drainedWorkers,proto3" json:"drained_workers,omitempty"`
-	KeepEndedMs    *int64        `protobuf:"varint,12,opt,name=keep_ended_ms,json=keepEndedMs,proto3,oneof" json:"keep_ended_ms,omitempty"` // flag --keep-ended; 0: never; absent in earlier versions
-	NowMs          int64         `protobuf:"varint,13,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`                           // the coordinator's clock; set with keep_ended_ms
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	DrainedWorkers  []*WorkerInfo `protobuf:"bytes,11,rep,name=drained_workers,json=drainedWorkers,proto3" json:"drained_workers,omitempty"`
+	KeepEndedMs     *int64        `protobuf:"varint,12,opt,name=keep_ended_ms,json=keepEndedMs,proto3,oneof" json:"keep_ended_ms,omitempty"`              // flag --keep-ended; 0: never; absent in earlier versions
+	NowMs           int64         `protobuf:"varint,13,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`                                        // the coordinator's clock; set with keep_ended_ms
+	Stores          *string       `protobuf:"bytes,110,opt,name=stores,proto3,oneof" json:"stores,omitempty"`                                             // flag --stores; absent before version 0.10
+	RaftHeartbeatMs *int64        `protobuf:"varint,111,opt,name=raft_heartbeat_ms,json=raftHeartbeatMs,proto3,oneof" json:"raft_heartbeat_ms,omitempty"` // flag --raft-heartbeat; absent before version 0.10
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ClusterResponse) Reset() {
@@ -309,6 +311,20 @@ func (x *ClusterResponse) GetNowMs() int64 {
 	return 0
 }
 
+func (x *ClusterResponse) GetStores() string {
+	if x != nil && x.Stores != nil {
+		return *x.Stores
+	}
+	return ""
+}
+
+func (x *ClusterResponse) GetRaftHeartbeatMs() int64 {
+	if x != nil && x.RaftHeartbeatMs != nil {
+		return *x.RaftHeartbeatMs
+	}
+	return 0
+}
+
 type CoordinatorInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -388,6 +404,7 @@ type WorkerInfo struct {
 	Drained       bool   `protobuf:"varint,13,opt,name=drained,proto3" json:"drained,omitempty"`         // the worker waits for UndrainWorker
 	Load          *Load  `protobuf:"bytes,14,opt,name=load,proto3" json:"load,omitempty"`                // absent if the worker is away or does not say
 	Loading       string `protobuf:"bytes,100,opt,name=loading,proto3" json:"loading,omitempty"`         // the job whose environment, data or state the worker is loading
+	Left          bool   `protobuf:"varint,110,opt,name=left,proto3" json:"left,omitempty"`              // the worker is not attached, and has told this leader that it would stop
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +542,13 @@ func (x *WorkerInfo) GetLoading() string {
 		return x.Loading
 	}
 	return ""
+}
+
+func (x *WorkerInfo) GetLeft() bool {
+	if x != nil {
+		return x.Left
+	}
+	return false
 }
 
 type DrainWorkerRequest struct {
@@ -1780,9 +1804,11 @@ func (x *Holding) GetOpenDigest() string {
 // Heartbeat shows that the worker makes progress if count has changed. The leader answers with the
 // same message.
 type Heartbeat struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	Load          *Load                  `protobuf:"bytes,2,opt,name=load,proto3" json:"load,omitempty"` // absent if the worker does not measure it
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Count uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Load  *Load                  `protobuf:"bytes,2,opt,name=load,proto3" json:"load,omitempty"` // absent if the worker does not measure it
+	// The addresses of all coordinators: in the leader's first answer, and whenever they change.
+	Coordinators  []string `protobuf:"bytes,110,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1827,6 +1853,13 @@ func (x *Heartbeat) GetCount() uint64 {
 func (x *Heartbeat) GetLoad() *Load {
 	if x != nil {
 		return x.Load
+	}
+	return nil
+}
+
+func (x *Heartbeat) GetCoordinators() []string {
+	if x != nil {
+		return x.Coordinators
 	}
 	return nil
 }
@@ -3648,7 +3681,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
-	"\x0eClusterRequest\"\xb0\x04\n" +
+	"\x0eClusterRequest\"\x9f\x05\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3665,13 +3698,17 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\bH\x00R\tringClear\x88\x01\x01\x12F\n" +
 	"\x0fdrained_workers\x18\v \x03(\v2\x1d.ringleader.rpc.v1.WorkerInfoR\x0edrainedWorkers\x12'\n" +
 	"\rkeep_ended_ms\x18\f \x01(\x03H\x01R\vkeepEndedMs\x88\x01\x01\x12\x15\n" +
-	"\x06now_ms\x18\r \x01(\x03R\x05nowMsB\r\n" +
+	"\x06now_ms\x18\r \x01(\x03R\x05nowMs\x12\x1b\n" +
+	"\x06stores\x18n \x01(\tH\x02R\x06stores\x88\x01\x01\x12/\n" +
+	"\x11raft_heartbeat_ms\x18o \x01(\x03H\x03R\x0fraftHeartbeatMs\x88\x01\x01B\r\n" +
 	"\v_ring_clearB\x10\n" +
-	"\x0e_keep_ended_ms\"Q\n" +
+	"\x0e_keep_ended_msB\t\n" +
+	"\a_storesB\x14\n" +
+	"\x12_raft_heartbeat_ms\"Q\n" +
 	"\x0fCoordinatorInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05voter\x18\x03 \x01(\bR\x05voter\"\x9a\x04\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xae\x04\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3690,7 +3727,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\bprograms\x18\f \x01(\bH\x00R\bprograms\x88\x01\x01\x12\x18\n" +
 	"\adrained\x18\r \x01(\bR\adrained\x12+\n" +
 	"\x04load\x18\x0e \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\x12\x18\n" +
-	"\aloading\x18d \x01(\tR\aloading\x1a8\n" +
+	"\aloading\x18d \x01(\tR\aloading\x12\x12\n" +
+	"\x04left\x18n \x01(\bR\x04left\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3793,10 +3831,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06digest\x18\v \x01(\tR\x06digest\x12\x18\n" +
 	"\adoubted\x18\f \x03(\x05R\adoubted\x12\x1f\n" +
 	"\vopen_digest\x18\r \x01(\tR\n" +
-	"openDigest\"N\n" +
+	"openDigest\"r\n" +
 	"\tHeartbeat\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12+\n" +
-	"\x04load\x18\x02 \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\"7\n" +
+	"\x04load\x18\x02 \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\x12\"\n" +
+	"\fcoordinators\x18n \x03(\tR\fcoordinators\"7\n" +
 	"\aDispute\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x18\n" +
 	"\adigests\x18\x02 \x03(\tR\adigests\"2\n" +

@@ -248,9 +248,10 @@ class Cluster:
         labels: Mapping[str, str] | None = None,
         numerics_class: str | None = None,
         no_programs: bool = False,
+        max_workers: int | None = None,
     ) -> int:
         """Returns how many workers of this kind the jobs could use, including busy ones."""
-        flags: dict[str, Any] = {"device": device, "class": numerics_class}
+        flags: dict[str, Any] = {"device": device, "class": numerics_class, "max": max_workers}
         flags["label"] = [f"{name}={value}" for name, value in (labels or {}).items()]
         return int(self._ask("worker wanted", no_programs=no_programs, **flags)["wanted"])
 
