@@ -2,7 +2,7 @@
 # Keeps as many preemptible workers in Slurm as the jobs of a standing cluster can use. Run it every
 # minute, from cron. The flags are passed to sbatch, and each Slurm job runs one worker:
 #
-#   deploy/slurm/pool.sh --qos=preemptible --cpus-per-task=8
+#   deploy/slurm/pool.sh --qos=preemptible --cpus-per-task=8 --mem=64G
 #
 # RINGLEADER_COORDINATORS   addresses of the coordinators (required)
 # RINGLEADER_TOKEN_FILE     file with a viewer's token (required)
@@ -30,10 +30,11 @@ refuse() { echo "pool.sh: $1=${!1:-}: want $2" >&2; exit 2; }
 # run_worker is the Slurm job. The worker must be the first process of a job step, because that is
 # where Slurm sends SIGTERM at the start of the grace time.
 run_worker() {
+  trap 'echo $? >"worker-$SLURM_JOB_ID.exit"' EXIT
   scratch=${RINGLEADER_SCRATCH:-/var/tmp}/$name-$UID
   mkdir -p "$scratch"
   [[ -O $scratch && ! -L $scratch ]] || refuse RINGLEADER_SCRATCH "a folder in which $scratch is yours"
-  trap 'rm -rf "${scratch:?}/$SLURM_JOB_ID"' EXIT
+  trap 'echo $? >"worker-$SLURM_JOB_ID.exit"; rm -rf "${scratch:?}/$SLURM_JOB_ID"' EXIT
   trap : TERM # the job must last until the worker has saved its state
   # srun does not take --cpus-per-task from sbatch.
   [ -z "${SLURM_CPUS_PER_TASK:-}" ] || export SRUN_CPUS_PER_TASK=$SLURM_CPUS_PER_TASK
@@ -58,31 +59,95 @@ for file in RINGLEADER_TOKEN_FILE RINGLEADER_WORKER_KEY; do
   export "$file=$(realpath --no-symlinks "${!file}")"
 done
 
+# Some flags of sbatch decide where the jobs are, how many there are, and whether they have a GPU.
+clusters=${SBATCH_CLUSTERS:-${SLURM_CLUSTERS:-}}
+has_gpu=no
+arguments=("$@")
+for i in "${!arguments[@]}"; do
+  flag=${arguments[i]}
+  case $flag in
+    --*=*) ;;
+    --* | -?) flag+="=${arguments[i + 1]:-}" ;;
+    -*) flag=${flag:0:2}=${flag:2} ;;
+  esac
+  case $flag in
+    -M=* | --cluster=* | --clusters=*) clusters=${flag#*=} ;;
+    -G=* | --gpus=* | --gpus-per-*) has_gpu=yes ;;
+    --gres=* | --tres-per-task=*) [[ ! $flag =~ [=,](gres[:/])?(gpu|shard|mps)([:=,]|$) ]] || has_gpu=yes ;;
+    -a=* | --ar=* | --arr*) refuse flag "no job array, because each Slurm job counts as one worker" ;;
+  esac
+done
+[ "$clusters" != all ] || refuse clusters "the names of the clusters"
+[ "$device" = cpu ] || [ $has_gpu = yes ] || set -- --gpus-per-task=1 "$@"
+# These defaults would multiply the pool's jobs, or hide some of them.
+unset SBATCH_ARRAY_INX "${!SQUEUE_@}" "${!SCANCEL_@}"
+
 dir=${RINGLEADER_POOL_DIR:-$HOME/ringleader-pool}/$pool
-mkdir -p "$dir"
+mkdir -p "$dir/submitted"
 exec 9>"$dir/lock"
 flock --nonblock 9 || { echo "pool.sh: an earlier call still holds $dir/lock" >&2; exit 0; }
 
-# If either question fails, the script ends here and leaves the pool as it is.
+# on_cluster NAME COMMAND...: runs a command of Slurm. The name "-" is the default cluster.
+on_cluster() {
+  if [ "$1" = - ]; then "${@:2}"; else SLURM_CLUSTERS=$1 "${@:2}"; fi
+}
+
+# list_jobs prints "CLUSTER ID STATE REASON" for each job of the pool, the newest first.
+list_jobs() {
+  local cluster names=${clusters:--}
+  for cluster in ${names//,/ }; do
+    on_cluster "$cluster" squeue --all --noheader --user "$UID" --name "$name" \
+      --states PENDING,CONFIGURING,RUNNING,SUSPENDED,COMPLETING --sort=-i --format '%i %T %r' |
+      awk -v cluster="$cluster" '/^[0-9]/ { print cluster, $0 }' || return
+  done
+}
+
+# report_exit ID: says how a worker has ended, unless it has succeeded. The job writes its own exit
+# code, because sacct needs an accounting database.
+report_exit() {
+  local log=$dir/worker-$1.log code last_line
+  code=$(cat "$dir/worker-$1.exit" 2>/dev/null || true)
+  last_line=$(tail -n 20 "$log" 2>/dev/null | grep -v '^srun: error: .*: task 0' | tail -n 1 | tr -d '[:cntrl:]' || true)
+  case $code in
+    0) ;;
+    '') echo "$name: worker $1 was killed, cancelled or failed to start; see sacct -j $1${last_line:+ and $log: ${last_line:0:500}}" ;;
+    *) echo "$name: worker $1 failed with exit code $code${last_line:+; $log ends with: ${last_line:0:500}}" ;;
+  esac
+  rm -f "$dir/submitted/$1" "$dir/worker-$1.exit"
+}
+
+# If squeue or the question for the demand fails, the script ends and leaves the pool as it is.
+jobs=$(list_jobs)
+while read -r id; do
+  grep -q "^[^ ]* $id " <<<"$jobs" || report_exit "$id"
+done < <(ls "$dir/submitted")
+sed -n 's/^[^ ]* [^ ]* PENDING //p' <<<"$jobs" | sort | uniq -c | while read -r count reason; do
+  case $reason in
+    PartitionTimeLimit | *MaxWall*) reason+="; they will never start: lower RINGLEADER_POOL_MINUTES or --time, and cancel them" ;;
+  esac
+  echo "$name: $count pending: $reason"
+done
+
 kind=(--device "$device" --class "${RINGLEADER_POOL_CLASS:-}" "${labels[@]}")
 [[ " ${flags[*]} " =~ \ --(allow|only)-programs(=true)?\  ]] || kind+=(--no-programs)
+[[ $(ringleader worker wanted --help) != *--max* ]] || kind+=(--max "$max") # version 0.9 lacks the flag
 wanted=$(ringleader worker wanted "${kind[@]}")
-jobs=$(squeue --all --noheader --user "$UID" --name "$name" --states PENDING,CONFIGURING,RUNNING,SUSPENDED --sort=-i --format '%i %T')
-have=$(grep -c . <<<"$jobs" || true)
+have=$(awk 'NF && $3 != "COMPLETING"' <<<"$jobs" | wc -l)
 goal=$((wanted < max ? wanted : max))
 
-[ "$device" = cpu ] || [[ " $*" =~ \ (--gpus|--gres|-G) ]] || set -- --gpus-per-task=1 "$@"
 for (( ; have < goal; have++)); do
   # The limits differ, so that workers that began together do not expire together.
   id=$(sbatch --parsable --time $((minutes - RANDOM % (minutes / 4))) --signal=TERM@120 --output=worker-%j.log "$@" \
     --job-name "$name" --ntasks=1 --no-requeue --export=ALL --chdir "$dir" "$(realpath "$0")" run-worker)
+  touch "$dir/submitted/${id%%;*}"
   echo "$name: submitted $id ($wanted wanted)"
 done
 
 # Running workers leave by themselves. --state spares a job that has just started.
-while read -r id state && ((have > goal)); do
+while read -r cluster id state _ && ((have > goal)); do
   [ "$state" = PENDING ] || continue
-  scancel --state=PENDING "$id"
+  on_cluster "$cluster" scancel --state=PENDING "$id"
+  rm -f "$dir/submitted/$id"
   have=$((have - 1))
   echo "$name: cancelled $id ($wanted wanted)"
 done <<<"$jobs"

@@ -202,12 +202,25 @@ def check_on_demand() -> None:
     assert "--exit-when-idle=90s" in get_pod(job)["containers"][0]["args"]
     assert scaled["spec"]["triggers"][0]["metadata"]["url"].endswith(
         "/v1/demand?device=cuda&label=pool%3Dspot&label=gpu%3Dh100&label=site%3Da"
-        "&no_programs=true&class=cuda%2Fx"
+        "&no_programs=true&class=cuda%2Fx&max=6"
     )
+    assert scaled["spec"]["triggers"][0]["metadata"]["authMode"] == "bearer,tls"
+
+
+def check_earlier_keda_and_coordinators() -> None:
+    pool = {"onDemand": {"max": 6, "authMode": "bearer", "sendMax": False}}
+    release = render("bearer", chart, {"workers": {"cpu": pool}})
+    Path(directory, "bearer.yaml").unlink()  # kubernetes-validate does not know KEDA's kinds
+    trigger = release["ScaledJob/worker-cpu"]["spec"]["triggers"][0]["metadata"]
+    assert trigger["authMode"] == "bearer"
+    assert "max=" not in trigger["url"]
+    secrets = release["TriggerAuthentication/worker-cpu"]["spec"]["secretTargetRef"]
+    assert [secret["parameter"] for secret in secrets] == ["token", "ca"]
 
 
 check_defaults()
 check_on_demand()
+check_earlier_keda_and_coordinators()
 check_all_values()
 check_scratch()
 check_upgrade()

@@ -45,6 +45,7 @@ GresTypes=gpu
 NodeName=slurm-test NodeAddr=127.0.0.1 Gres=gpu:2 CPUs=8 RealMemory=8000 State=UNKNOWN
 PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP PriorityTier=2
 PartitionName=borrowed Nodes=ALL MaxTime=INFINITE State=UP PriorityTier=1 GraceTime=30
+PartitionName=short Nodes=ALL MaxTime=5 State=UP PriorityTier=1
 PreemptType=preempt/partition_prio
 PreemptMode=CANCEL
 CONF

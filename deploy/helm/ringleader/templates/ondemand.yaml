@@ -19,6 +19,8 @@
 {{- end }}
 {{- if not (regexMatch "--(allow|only)-programs(=true)?( |$)" $args) }}{{ $query = print $query "&no_programs=true" }}{{ end }}
 {{- with .class }}{{ $query = print $query "&class=" (urlquery .) }}{{ end }}
+{{- if ne (toString .sendMax) "false" }}{{ $query = print $query "&max=" (int .max) }}{{ end }}
+{{- $authMode := .authMode | default "bearer,tls" }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledJob
@@ -40,7 +42,7 @@ spec:
         url: {{ printf "https://%s-coordinator.%s.svc:7680/v1/demand?%s" $name $.Release.Namespace $query | quote }}
         valueLocation: wanted
         targetValue: "1"
-        authMode: bearer,tls
+        authMode: {{ $authMode }}
       authenticationRef: {name: {{ $scaled }}}
   jobTargetRef:
     backoffLimit: 0 # only the demand replaces a preempted pod
@@ -54,9 +56,11 @@ metadata:
 spec:
   secretTargetRef:
     - {parameter: token, name: {{ .tokenSecret | default (print $name "-viewer") | quote }}, key: token}
-    # KEDA uses a CA only together with a client certificate. The coordinators never ask for one.
     - {parameter: ca, name: {{ $httpSecret }}, key: ca.crt}
+    {{- if eq $authMode "bearer,tls" }}
+    # From 2.18 on, KEDA uses a CA only together with a client certificate. The coordinators never ask for one.
     - {parameter: cert, name: {{ $httpSecret }}, key: tls.crt}
     - {parameter: key, name: {{ $httpSecret }}, key: tls.key}
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,48 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// scripts/deploy/slurm-pool.sh tests pool.sh with a real Slurm, which has a single cluster. Here
+// shell functions record the calls, and ringleader has the flags of version 0.9.
+const callPoolTwice = `
+ringleader() { [[ $* != *--max* ]] && echo 5; }
+sbatch() { echo "$*" >> calls; wc -l < calls; }
+squeue() { echo "CLUSTER: $WHERE"; [ "${SLURM_CLUSTERS:-}" != "$WHERE" ] || awk '{print NR, "PENDING Priority"}' calls; }
+export -f ringleader sbatch squeue
+export RINGLEADER_COORDINATORS=127.0.0.1:1 RINGLEADER_TOKEN_FILE=calls RINGLEADER_WORKER_KEY=calls
+export RINGLEADER_POOL_DIR=. RINGLEADER_POOL_MAX=2 RINGLEADER_DEVICE=cuda
+touch calls
+"$@" && "$@" && cat calls
+`
+
+func TestPoolScriptReadsTheFlagsOfSbatch(t *testing.T) {
+	script, err := filepath.Abs("../deploy/slurm/pool.sh")
+	noError(t, err)
+	for _, c := range []struct {
+		flags, cluster string
+		addsGPU        bool
+	}{
+		{"--gres-flags=enforce-binding --clusters=gpu", "gpu", true},
+		{"--gres scratch:10G -M gpu", "gpu", true},
+		{"--gres=gpumem:20g -Ma,b", "b", true},
+		{"--gres tmp:1,gpu:h100:1 --cluster gpu", "gpu", false},
+		{"--tres-per-task=gres/gpu=1", "", false},
+		{"-G1", "", false},
+	} {
+		cmd := exec.CommandContext(t.Context(), "bash", append([]string{"-c", callPoolTwice, "-", script}, strings.Fields(c.flags)...)...)
+		cmd.Dir = t.TempDir()
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "WHERE=" + c.cluster}
+		output, err := cmd.CombinedOutput()
+		out := string(output)
+		if err != nil || strings.Count(out, "submitted") != 2 || !strings.Contains(out, "2 pending: Priority") ||
+			strings.Contains(out, "--gpus-per-task=1") != c.addsGPU {
+			t.Errorf("%+v: %v\n%s", c, err, out)
+		}
+	}
+}
