@@ -2,6 +2,9 @@
 # The daily loop of a click model (docs/guides/trainer/recommenders.md): trains the files that no earlier
 # day has trained, and goes on from that day's weights and optimizer. For cron:
 #
+#   PATH=/usr/local/bin:/usr/bin:/bin
+#   RINGLEADER_COORDINATORS=head1:7600,head2:7600,head3:7600
+#   RINGLEADER_TOKEN_FILE=/srv/ringleader/nightly.token
 #   0 3 * * *  /srv/ringleader/clicks.sh /srv/ads/clicks.yaml $(date +\%F) --set what.program.config.rows=$(cat /srv/ads/ids)
 #
 # Usage: clicks.sh JOB DAY [FLAG...]. The job is a stream with epochs: 1, such as examples/programs/clicks.yaml.

@@ -2,7 +2,12 @@
 # The daily loop of docs/guides/recommender/daily.md: adds the day to the data set, trains from
 # scratch if the model is a week old, embeds, and publishes. For cron:
 #
-#   0 3 * * *  SHOP=/srv/shop /srv/ringleader/nightly.sh /srv/shop/job.yaml
+#   PATH=/usr/local/bin:/usr/bin:/bin
+#   RINGLEADER_COORDINATORS=head1:7600,head2:7600,head3:7600
+#   RINGLEADER_TOKEN_FILE=/srv/ringleader/nightly.token
+#   SHOP=/srv/shop
+#   0 3 * * *  flock /srv/shop/lock /srv/ringleader/nightly.sh /srv/shop/job.yaml
+#   @reboot    flock /srv/shop/lock /srv/ringleader/nightly.sh /srv/shop/job.yaml $(date -d '27 hours ago' +\%F)
 #
 # Usage: nightly.sh JOB [DAY [STEP...]]. DAY is yesterday by default. The workers must reach SHOP, which has:
 #
@@ -11,8 +16,9 @@
 #   current-data, current  links to the newest ones, for ringleader serve
 #   vectors                embeddings
 #
-# The day is the key of the job. So a second call does nothing twice, and "ringleader job cancel
-# nightly-2026-12-24" ends the training. The next night makes up for one that failed.
+# The day is the key of the job. So a second call does nothing twice, and the next night makes up for
+# one that failed. The job outlives this script, as at a reboot. To end the training, stop the script,
+# and then run "ringleader job cancel nightly-2026-12-24".
 set -euo pipefail
 job=$1 day=${2:-$(date -d yesterday +%F)}
 previous=$(basename "$(readlink "$SHOP/current")") published=$(basename "$(readlink "$SHOP/current-data")")
@@ -35,7 +41,7 @@ add() {
 train() {
   [[ $model != "$previous" ]] || return 0
   ringleader job submit "$job" --set "what.data=$data" --set "how.store=$run" \
-    --key "nightly-$day" --retry --wait --timeout 20h --cancel-on-exit
+    --key "nightly-$day" --retry --wait --timeout 20h
 }
 
 # Optional, and only run by name: stored terms take the place of the learned score.

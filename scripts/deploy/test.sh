@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the files of deploy/ with the programs that read them. Runs as root on Debian 12 or a like system.
 #
-#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [tarball] [wheel] [portable] [upgrade] [prometheus]       default: all of them
+#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [cron] [deb] [tarball] [wheel] [portable] [upgrade] [prometheus]       default: all of them
 #   scripts/deploy/test.sh pool       only the part of "slurm" that tests pool.sh; needs only "make build"
 #
 # Packages come from apt, PyPI and npm. They are installed on a copy of this machine's files. Downloads and images stay in .cache/deploy.
@@ -232,6 +232,15 @@ test_pool() {
   PYTHON=$(scripts/python-venv.sh) unshare --net --uts --mount "$here/slurm.sh" "$dir" pool
 }
 
+test_cron() {
+  need cron cron
+  need jq jq
+  need pgrep procps
+  need ip iproute2
+  need systemd-analyze systemd
+  PYTHON=$(scripts/python-venv.sh) unshare --net --mount "$here/cron.sh"
+}
+
 test_prometheus() {
   need promtool prometheus
   (cd deploy/prometheus && promtool test rules alerts.test.yaml && promtool check config --syntax-only prometheus.yaml)
@@ -350,9 +359,9 @@ offline_in_root() {
 }
 
 parts=("$@")
-[ $# -gt 0 ] || parts=(chart units image compose slurm deb tarball wheel portable upgrade prometheus)
+[ $# -gt 0 ] || parts=(chart units image compose slurm cron deb tarball wheel portable upgrade prometheus)
 for part in "${parts[@]}"; do
-  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, pool, deb, tarball, wheel, portable, upgrade, prometheus"
+  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, pool, cron, deb, tarball, wheel, portable, upgrade, prometheus"
   say "$part (after $SECONDS s)"
   "test_$part"
 done
