@@ -43,7 +43,7 @@ func TestDemandAddsUpThePools(t *testing.T) {
 		c.startWorker("w0")
 		c.startWorker("w1")
 		c.waitForReasonText(j.Id, "2 of min 4")
-		c.wantDemand(a, two, 2)
+		c.wantDemand(a, two, 4) // all four, since the pool's workers may be of another class
 	})
 }
 

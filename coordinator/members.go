@@ -17,11 +17,12 @@ func (c *Coordinator) listMemberAddresses() (addresses []string) {
 	return addresses
 }
 
-// announceMembers adds the coordinators' addresses to each answer of the leader. Streams carry them
-// in their messages instead.
+// announceMembers adds the coordinators' addresses to each answer of the leader. That includes
+// refusals, which are all that a new coordinator hears until it gets its vote. Streams carry the
+// addresses in their messages instead.
 func (c *Coordinator) announceMembers(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	answer, err := handle(ctx, req)
-	if err == nil && c.Leading() {
+	if c.Leading() {
 		// SetTrailer fails only outside of a call.
 		_ = grpc.SetTrailer(ctx, metadata.MD{client.MembersTrailer: c.listMemberAddresses()})
 	}

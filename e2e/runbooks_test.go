@@ -80,12 +80,13 @@ func TestRunbookForSchedules(t *testing.T) {
 	slowtest.Mark(t)
 	manualPage{
 		path: "docs/guides/trainer/schedules.md", python: pythontest.NumPy,
-		before: haveCluster + "cp examples/../scripts/deploy/night/* .\n",
+		before: haveCluster + `cp examples/../scripts/deploy/night/* .
+mail() { cat; echo "mailed: $2"; }
+export -f mail
+`,
 		after: `bash night.sh "$(date +%F)"
 good=$(readlink -e model.safetensors)
 sed -i 's/noise: 0/noise: 9/' job.yaml
-mail() { cat; echo "mailed: $2"; }
-export -f mail
 if bash night.sh noisy; then false; fi
 test "$(readlink -e model.safetensors)" = "$good"
 `,

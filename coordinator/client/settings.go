@@ -8,7 +8,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// Difference is a flag that should be the same for all coordinators, and that two of them differ in.
+// Difference is a flag for the whole cluster that has different values on two coordinators.
 type Difference struct{ Flag, Own, Other string }
 
 // CompareSettings returns the differences between two coordinators. It skips the flags that one of
