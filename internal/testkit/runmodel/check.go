@@ -212,6 +212,7 @@ func (m *model) remember(c Command, now Inputs, e expectation, got Outcome) *run
 	if e.isExplicit {
 		m.promises = slices.DeleteFunc(m.promises, func(p promise) bool { return p.run == r })
 	}
+	r.written = append(r.written, got.Written...)
 	for _, checkpoint := range got.Written {
 		if stepOf(checkpoint) > r.highest() {
 			r.lastWriter = c.Name
@@ -319,13 +320,15 @@ func (m *model) checkName(name string, r *run, got Result) *Violation {
 		return nil
 	}
 	step := r.highest()
+	own := r.checkpoints
 	if IsKey(name) {
 		step = stepOf(m.names[name].final)
+		own = r.written // a job's record does not follow what later jobs of its run delete
 	}
 	if !slices.Contains(r.checkpoints, got.Final) || stepOf(got.Final) != step {
 		return violate(NameMeansOneRun, "a name exports the wrong checkpoint: %s stands for %q, and its run has %v", name, got.Final, r.checkpoints)
 	}
-	if slices.Contains(m.stored, got.Best) && !slices.Contains(r.checkpoints, got.Best) {
+	if slices.Contains(m.stored, got.Best) && !slices.Contains(own, got.Best) {
 		return violate(NameMeansOneRun, "step-best is of another run: %s has %s, and its run has %v", name, got.Best, r.checkpoints)
 	}
 	if got.Final != r.completion || r.isMixed || r.mayLackBest {

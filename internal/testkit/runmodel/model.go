@@ -11,7 +11,8 @@ type run struct {
 	inputs Inputs  // at that time
 	after  int     // how many runs had stored a checkpoint by then
 
-	checkpoints []string // that it has written, and that still exist
+	written     []string // all checkpoints that it has ever written
+	checkpoints []string // the written ones that it has not deleted
 	completion  string   // the checkpoint of its very last step, once a command has reported it
 	lastWriter  string   // the name of the command that wrote its highest step
 	ends        []int    // the steps at which its commands have succeeded
