@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -112,4 +113,15 @@ func (s *Submitter) findPresent(ctx context.Context, from *source) string {
 		return ""
 	}
 	return path.Base(c.URL)
+}
+
+// noteUnfinished says so if a source is a job that has not succeeded. The worker that opens the new
+// job notes that too, but it may not be free before the submission returns.
+func (s *Submitter) noteUnfinished(ctx context.Context, url string) {
+	from := s.sourceOf(url)
+	step, isChosen := checkpoints.StepOfDir(from.checkpoint)
+	if j := s.findJob(ctx, from.job); isChosen && j != nil && j.State != rpcpb.JobState_JOB_STATE_SUCCEEDED {
+		fmt.Fprintf(s.Warn, "note: the source has not finished training: %s is %s, and the job starts from its step %d\n",
+			j.Id, api.StateName(j.State), step)
+	}
 }

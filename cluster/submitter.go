@@ -118,6 +118,12 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 	if err != nil {
 		return nil, err
 	}
+	if onWorker {
+		s.noteUnfinished(ctx, spec.What.Start.From)
+	}
+	if onWorker && s.Fork {
+		s.noteUnfinished(ctx, s.Resume)
+	}
 	start, names := cmp.Or(request.Start, &rpcpb.StartRequest{}), s.nameStart(spec, key)
 	start.ResumeName, start.StartName, start.FromScratch, request.Start = names.ResumeName, names.StartName, names.FromScratch, start
 	request.Key, request.Retry, request.Reopen, request.Fork = key, s.Retry, true, s.Fork && s.Resume != "" && !start.Continues

@@ -1,10 +1,12 @@
 package releases
 
 import (
+	"context"
 	"os"
 	"regexp"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -60,6 +62,12 @@ func TestSourcesOfKeys(t *testing.T) {
 	s.checkOutput(tune, "has not finished training: the job starts from its step 4")
 	s.runCommand(base + "whole --wait")
 	s.checkOutput(tune, "now stands for step-00000008.* began with .*step-00000004")
+	s.runCommand("job submit job.yaml --key busy --set what.steps=1000000")
+	noError(t, cluster.Poll(t.Context(), limit, "a checkpoint", func(context.Context) (bool, error) {
+		_, err := s.tryCommand("checkpoint list busy/step-best")
+		return err == nil, nil
+	}))
+	s.checkOutput("job submit job.yaml --open-on-worker --start-from busy", `is running, and the job starts from its step \d`)
 	stopWorker()
 	s.runCommand(base + "empty --from-scratch")
 	s.checkOutput("job submit job.yaml --start-from empty", "has no checkpoint on record")
