@@ -74,10 +74,9 @@ for i in "${!arguments[@]}"; do
     -M=* | --cluster=* | --clusters=*) clusters=${flag#*=} ;;
     -G=* | --gpus=* | --gpus-per-*) has_gpu=yes ;;
     --gres=* | --tres-per-task=*) [[ ! $flag =~ [=,](gres[:/])?(gpu|shard|mps)([:=,]|$) ]] || has_gpu=yes ;;
-    -a=* | --ar=* | --arr*) refuse flag "no job array, because each Slurm job counts as one worker" ;;
+    -a=* | --ar=* | --arr*) echo "pool.sh: warning: with $flag, each submission starts several workers, so the pool can exceed its maximum" >&2 ;;
   esac
 done
-[ "$clusters" != all ] || refuse clusters "the names of the clusters"
 [ "$device" = cpu ] || [ $has_gpu = yes ] || set -- --gpus-per-task=1 "$@"
 # These defaults would multiply the pool's jobs, or hide some of them.
 unset SBATCH_ARRAY_INX "${!SQUEUE_@}" "${!SCANCEL_@}"
@@ -146,6 +145,7 @@ done
 # Running workers leave by themselves. --state spares a job that has just started.
 while read -r cluster id state _ && ((have > goal)); do
   [ "$state" = PENDING ] || continue
+  [ "$cluster" != all ] || continue # another cluster may have a different job with this id
   on_cluster "$cluster" scancel --state=PENDING "$id"
   rm -f "$dir/submitted/$id"
   have=$((have - 1))
