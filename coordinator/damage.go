@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 	"syscall"
 )
 
@@ -15,7 +16,11 @@ func catchDamage(read func() error) (err error) {
 	previous := debug.SetPanicOnFault(true)
 	defer debug.SetPanicOnFault(previous)
 	defer func() {
-		if cause := recover(); cause != nil {
+		cause := recover()
+		// Raft panics if it cannot write its term, and keeps only the text of the system's error.
+		if strings.HasPrefix(fmt.Sprint(cause), "failed to save current term") {
+			err = fmt.Errorf("cannot write to its folder log; keep the directory, and check the disk and its quota (%v)", cause)
+		} else if cause != nil {
 			err = fmt.Errorf("a file in its folder log is empty, cut short or overwritten: %w (%v)", errPartLost, cause)
 		}
 	}()

@@ -143,6 +143,9 @@ func reportDrainedHost(out io.Writer, workers []api.Worker, told map[string]bool
 
 // undrainHost undrains the workers of a machine, including those that are just being started.
 func undrainHost(ctx context.Context, cl *client.Client, host string, out io.Writer) error {
+	if net.ParseIP(host) != nil {
+		fmt.Fprintln(stderr, "ringleader: warning: a drained worker has no address, so this may miss some; want the host's name, or their ids")
+	}
 	lastUndrained := time.Now()
 	for {
 		workers, err := listHostWorkers(ctx, cl, host)
