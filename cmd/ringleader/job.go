@@ -32,12 +32,6 @@ Where a command takes the ID of a job, it also takes the job's key.`,
 // controlFunc changes the state of the job with this id or key.
 type controlFunc func(cl *client.Client, ctx context.Context, id string) (*rpcpb.JobInfo, error)
 
-func controlWith(action rpcpb.JobAction) controlFunc {
-	return func(cl *client.Client, ctx context.Context, id string) (*rpcpb.JobInfo, error) {
-		return cl.Control(ctx, id, action)
-	}
-}
-
 // resumeJob resumes a job, and warns if that has no effect. Every effect adds to the job's history.
 func resumeJob(cl *client.Client, ctx context.Context, id string) (*rpcpb.JobInfo, error) {
 	before, err := cl.Get(ctx, id)
