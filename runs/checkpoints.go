@@ -25,7 +25,11 @@ type ListedCheckpoint struct {
 	Written     time.Time       `json:"written,omitzero"`
 	Directory   string          `json:"directory"`
 	Error       string          `json:"error,omitempty"` // says why the manifest is unreadable
+}
 
+// RunCheckpoint is a listed checkpoint with its runs and its score.
+type RunCheckpoint struct {
+	ListedCheckpoint
 	// Runs are the numbers of the store's runs that have written the checkpoint.
 	Runs []int `json:"runs,omitempty"`
 	// Only the checkpoints of the named run have a metric, and one of them is its best.
@@ -37,11 +41,17 @@ type ListedCheckpoint struct {
 // ListCheckpoints reads the manifests in the store of a run, newest step first. The checkpoints of
 // the store's other runs come last.
 func ListCheckpoints(ctx context.Context, opener backends.Opener, runURL string) ([]ListedCheckpoint, error) {
-	return ListRunCheckpoints(ctx, opener, runURL, 0)
+	described, err := ListRunCheckpoints(ctx, opener, runURL, 0)
+	var list []ListedCheckpoint
+	for _, c := range described {
+		list = append(list, c.ListedCheckpoint)
+	}
+	return list, err
 }
 
-// ListRunCheckpoints is ListCheckpoints for a caller that knows the run's number in its store.
-func ListRunCheckpoints(ctx context.Context, opener backends.Opener, runURL string, number int) ([]ListedCheckpoint, error) {
+// ListRunCheckpoints is ListCheckpoints with runs and scores. number selects a run of the store,
+// and 0 the one that the name means.
+func ListRunCheckpoints(ctx context.Context, opener backends.Opener, runURL string, number int) ([]RunCheckpoint, error) {
 	warn := opener.Warn
 	if number != 0 {
 		warn = nil // what the store's own name means does not matter
@@ -53,13 +63,14 @@ func ListRunCheckpoints(ctx context.Context, opener backends.Opener, runURL stri
 	defer run.Store.Close()
 	run.SelectNumber(number)
 	stored, writers := run.ListStored()
-	list, err := listManifests(ctx, run.Store, stored)
+	manifests, err := listManifests(ctx, run.Store, stored)
 	if err != nil {
 		return nil, err
 	}
-	byDirectory := map[string]*ListedCheckpoint{}
-	for i, c := range list {
-		list[i].Runs = writers[c.Directory]
+	list := make([]RunCheckpoint, len(manifests))
+	byDirectory := map[string]*RunCheckpoint{}
+	for i, c := range manifests {
+		list[i] = RunCheckpoint{ListedCheckpoint: c, Runs: writers[c.Directory]}
 		byDirectory[c.Directory] = &list[i]
 	}
 	ranked, _, _ := run.ListBest(ctx) // many jobs have no metric

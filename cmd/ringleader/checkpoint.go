@@ -48,7 +48,7 @@ value of its metric. The column RUN shows which runs have written each checkpoin
 			}
 		}
 		const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tRUN\tMETRIC\tDIRECTORY"
-		return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.ListedCheckpoint) string {
+		return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.RunCheckpoint) string {
 			if c.Error != "" {
 				return fmt.Sprintf("%d\t-\t-\t-\t-\t-\t%s\t-\t%s (%s)", c.Step, formatRuns(c.Runs), c.Directory, c.Error)
 			}
@@ -71,7 +71,7 @@ func formatRuns(numbers []int) string {
 	return cmp.Or(strings.Join(words, ","), "-")
 }
 
-func formatScore(c runs.ListedCheckpoint) string {
+func formatScore(c runs.RunCheckpoint) string {
 	if c.Value == nil {
 		return "-"
 	}
