@@ -59,6 +59,7 @@ class LogLine(TypedDict):
     worker: str
     level: str
     message: str
+    run: int  # the number of its run in the store; 0: unknown
     fields: dict[str, Any]
 
 
