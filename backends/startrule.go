@@ -209,7 +209,7 @@ const maxKept = 2000
 // the origin lists already, and those at which an earlier job of any run has ended, or may have. A
 // job that was explicitly asked to resume its run supersedes that run's results.
 //
-// Workers never delete another run's checkpoint, but those of version 0.9 rely on this list.
+// Other runs' results are listed for workers of version 0.9, which delete without reading origins.
 func (s *situation) listKept(origin checkpoints.Origin, isExplicit bool) (steps []int64) {
 	for _, c := range s.stored {
 		step := int64(c.step)

@@ -75,7 +75,7 @@ func trainScored(c *cluster, w *fakeWorker, step int64, score float64, found *rp
 }
 
 // TestBestOfAResumedRun: a job ranks its own checkpoint with those that its worker has found in its
-// run, if their scores are of the same metric. It never ranks those of another run in its store.
+// run, if their scores are of the same metric. It never ranks another run's checkpoints.
 func TestBestOfAResumedRun(t *testing.T) {
 	for _, row := range []struct {
 		name, inheritedMetric string

@@ -29,7 +29,8 @@ func (ev *evaluator) skipEvaluation(step ringleader.Step, why string) {
 func (ev *evaluator) reportEvaluation(step ringleader.Step, e training.Evaluation, failure error) {
 	m := &rpcpb.Evaluated{JobId: ev.gen.assign.JobId, Generation: ev.gen.assign.Generation, Step: int64(step), Text: e.Text}
 	if !math.IsNaN(e.Score) {
-		m.Score, m.Metric = &e.Score, &rpcpb.Metric{Name: e.Metric.Name, Lowest: e.Metric.Lowest, Guessed: e.Metric.Guessed}
+		m.Score = &e.Score
+		m.Metric = &rpcpb.Metric{Name: e.Metric.Name, Lowest: e.Metric.Lowest, Guessed: e.Metric.Guessed}
 	}
 	if failure != nil {
 		m.Error = failure.Error()

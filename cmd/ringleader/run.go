@@ -267,7 +267,8 @@ func (r *runFlags) listResult(cmd *cobra.Command, last string, step ringleader.S
 		}
 		// Which others the store has depends on the cluster.
 		for _, f := range ranked[:min(len(ranked), max(1, r.local.Job.CountBest()))] {
-			result.Best, urls[f.Step] = append(result.Best, f.Step), backends.JoinURL(run.Store.URL(), f.Dir)
+			result.Best = append(result.Best, f.Step)
+			urls[f.Step] = backends.JoinURL(run.Store.URL(), f.Dir)
 			// JSON has no infinity.
 			result.Scores = append(result.Scores, max(-math.MaxFloat64, min(f.Value, math.MaxFloat64)))
 		}

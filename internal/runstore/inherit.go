@@ -123,8 +123,8 @@ func (h Heir) addCheckpoint(ctx context.Context, from, to checkpoints.Store, dir
 	return checkpoints.Copy(ctx, from, to, dir)
 }
 
-// chooseSteps returns those of some increasing steps that the job's retention would keep as the
-// best, and those whose evaluations a stop may have abandoned.
+// chooseSteps returns the steps to inherit: the best ones by the job's settings, and any whose
+// evaluation a stop may have abandoned. steps must be in increasing order.
 func (h Heir) chooseSteps(ranking *curves.Ranking, steps []ringleader.Step) (chosen []ringleader.Step) {
 	policy := retention.Policy{Best: h.Spec.CountBest(), BothEnds: h.Spec.GuessesBest()}
 	for _, step := range policy.ListBest(AttachScores(ranking, steps)) {
