@@ -33,6 +33,9 @@ type Dataset struct {
 	recent     []float32 // see Vectors.Recent
 	texts      *mapping  // of the items; nil before they are loaded
 
+	listing Listing
+	retired []int32 // the keys of listing.RetiredMS, ascending
+
 	requests []atomic.Pointer[RequestPart] // by file; nil before the file is loaded
 }
 
@@ -57,6 +60,9 @@ func openMeta(ctx context.Context, src Source, cacheDir string, meta Meta) (*Dat
 	d.setFiles(meta.sequenceFiles())
 	if meta.Ranking != nil {
 		d.requests = make([]atomic.Pointer[RequestPart], len(meta.Ranking.Files))
+	}
+	if err := d.readListing(ctx); err != nil {
+		return nil, fmt.Errorf("open data set %s: %w", src.URL(), err)
 	}
 	if err := d.openVectors(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("open data set %s: %w", src.URL(), err), d.Close())

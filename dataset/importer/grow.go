@@ -27,11 +27,13 @@ type growth struct {
 	evalDays    float64 // 0: as before
 	keepDays    float64 // 0: all
 	findsStrays bool
+	retiredMS   map[string]int64 // by the item's id; a time after endMS stands for endMS
 
-	meta           dataset.Meta // of the new data set
-	endMS          int64        // of the last action that is no stray
-	keepMS         int64        // earlier actions are dropped
-	added, dropped int64        // actions
+	meta           dataset.Meta    // of the new data set
+	listing        dataset.Listing // of the new data set
+	endMS          int64           // of the last action that is no stray
+	keepMS         int64           // earlier actions are dropped
+	added, dropped int64           // actions
 }
 
 // openGrowth reads the catalogue and the late actions of a data set.
@@ -52,6 +54,7 @@ func openGrowth(ctx context.Context, old *dataset.Dataset) (*growth, error) {
 	if err != nil {
 		return nil, err
 	}
+	g.retiredMS = retirementsByID(old.Listing(), items)
 	g.pool = newPool(items)
 	g.pool.addLog(late, false)
 	return g, nil
@@ -100,7 +103,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 		err = g.writeItems(ctx, w, dir, log.Items, extension)
 	}
 	if err == nil {
-		err = errors.Join(w.Late(late), g.options.writeTo(w))
+		err = errors.Join(w.Late(late), w.Listing(g.listing), g.options.writeTo(w))
 	}
 	if err != nil {
 		return g.meta, errors.Join(err, w.Abort())
@@ -151,6 +154,7 @@ func (g *growth) planMeta(ctx context.Context) (log, late *dataset.Log, err erro
 		return nil, nil, err
 	}
 	g.meta = m
+	g.planListing(log.Items, lastMS)
 	for i, t := range m.Types[len(old.Types):] {
 		g.say("types", "%q is new; positive: %t, which the option positive decides", t, m.Positive[len(old.Types)+i])
 	}
@@ -179,6 +183,7 @@ func (g *growth) writeUsers(
 	m, users, read := &g.meta, 0, 0
 	write := func(s dataset.Sequence, had int) error {
 		g.added += int64(len(s.Item) - had)
+		g.backdateEntries(&s)
 		from := s.Past(g.keepMS)
 		if g.dropped += int64(from); from == len(s.Item) {
 			return nil
