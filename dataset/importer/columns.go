@@ -76,7 +76,7 @@ func (db *database) bindColumn(ctx context.Context, option, text, relation strin
 	expression = "(" + text + "\n)" // the new line ends a comment
 	is, err := db.describeColumns(ctx, "(SELECT "+expression+" AS v FROM "+relation+")")
 	if err != nil {
-		return "", "", fmt.Errorf("%s %q: %w; the columns are: %s", option, text, err, columnNames(have))
+		return "", "", fmt.Errorf("%s %q: %w; the columns are: %s%s", option, text, err, columnNames(have), adviseExpression(text, have, err))
 	}
 	return expression, is[0].kind, nil
 }

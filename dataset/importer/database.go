@@ -35,6 +35,7 @@ type database struct {
 	decisions      []string // for the user, see dataset.Meta.Import
 
 	hasTexts, hasVectors bool // the tables described and vectors exist
+	vectorsAreText       bool // the file has vectors as text, whose non-numbers become nulls
 
 	spool spool // has the user's vectors of the catalogue
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -73,6 +74,9 @@ func (db *database) addJSONColumns(ctx context.Context, c *readCall, skipBad boo
 	}
 	var structure map[string]any
 	if err := json.Unmarshal([]byte(text), &structure); err != nil || len(structure) == 0 {
+		if err := refuseTruncatedJSON(ctx, files[0]); err != nil {
+			return err
+		}
 		return fmt.Errorf("%s: want an object with named fields on each line", files[0].path)
 	}
 	var columns []string
@@ -122,6 +126,14 @@ func (db *database) explainJSON(ctx context.Context, c *readCall, err error) err
 		}
 	}
 	if c.arguments.textOf("format") != "newline_delimited" {
+		for _, f := range c.files {
+			if !strings.Contains(err.Error(), filepath.Base(f.path)) {
+				continue
+			}
+			if err := refuseTruncatedJSON(ctx, f); err != nil {
+				return err
+			}
+		}
 		return db.nameBadLine(ctx, nil, err) // a line of these files need not be JSON
 	}
 	return db.nameBadLine(ctx, c.files, err)
@@ -142,6 +154,10 @@ func (db *database) nameBadLine(ctx context.Context, files []sourceFile, err err
 		}) == nil && n > 0 {
 			if isSeveralObjects([]byte(text)) {
 				return fmt.Errorf("%s line %d has several objects: want a line break after each object, as from jq -c", f.path, n)
+			}
+			if isTruncatedJSON(strings.NewReader(text)) {
+				return fmt.Errorf("%s line %d is not JSON, because it is truncated after %q: export or copy the file again, "+
+					"or leave such lines out with the option skip-bad", f.path, n, text[max(0, len(text)-60):])
 			}
 			return fmt.Errorf("%s line %d is not JSON: %q: correct it, or leave such lines out with the option skip-bad", f.path, n, text[:min(len(text), 200)])
 		}

@@ -56,7 +56,10 @@ func (db *database) readOwnVectors(ctx context.Context, p *pool, ids string) (un
 			usable = usable && ok && !math.IsNaN(float64(number)) && !math.IsInf(float64(number), 0)
 			vector, zero = append(vector, number), zero && number == 0
 		}
+		null := slices.Index(row[1].([]any), nil)
 		switch {
+		case null >= 0 && !db.vectorsAreText:
+			unusable = fmt.Errorf("vectors: item %q %s", x.ID, describeNull(null))
 		case !usable || zero:
 			unusable = fmt.Errorf("vectors: item %q: want finite numbers, not all 0", x.ID)
 		case x.Vector != nil && !slices.Equal(x.Vector, vector):

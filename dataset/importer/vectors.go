@@ -52,6 +52,7 @@ func (db *database) loadVectors(ctx context.Context, o *Options) error {
 	}
 	var bad int64
 	var example string
+	db.vectorsAreText = strings.HasPrefix(vector.kind, "VARCHAR")
 	numbers := vectorSQL(vector)
 	query := fmt.Sprintf("SELECT count(*), coalesce(min(%s), '') FROM vector_rows WHERE %s IS NULL AND %s IS NOT NULL", textSQL(quoteName(id.name), id.kind), numbers, quoteName(vector.name))
 	if err := db.queryRow(ctx, query, &bad, &example); err != nil {
@@ -165,7 +166,7 @@ func (db *database) fillVectors(ctx context.Context, items []item) (v dataset.Ve
 		if !found || i > firstBad {
 			return nil
 		}
-		if err := unboxVector(row, values[1].([]any)); err != nil {
+		if err := unboxVector(row, values[1].([]any), db.vectorsAreText); err != nil {
 			firstBad, problem = i, fmt.Errorf("id %q: item %d %w", items[i].id, i, err)
 			return nil
 		}
@@ -188,7 +189,7 @@ func (db *database) fillVectors(ctx context.Context, items []item) (v dataset.Ve
 }
 
 // unboxVector fills a row with a list of the driver. The error continues the name of the item.
-func unboxVector(row []float32, list []any) error {
+func unboxVector(row []float32, list []any, isText bool) error {
 	if len(list) == 0 {
 		return errors.New("has an empty list: want numbers for all items, but some have none")
 	} else if len(list) != len(row) {
@@ -196,6 +197,9 @@ func unboxVector(row []float32, list []any) error {
 	}
 	for c, value := range list {
 		x, ok := value.(float32)
+		if !ok && !isText {
+			return errors.New(describeNull(c))
+		}
 		if !ok {
 			return errors.New("has a value that is missing or no number: want finite numbers with decimal points, as in [0.5, -1]; " +
 				"NumPy shortens a long array with ..., so write vector.tolist(), or Parquet")
