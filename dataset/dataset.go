@@ -12,7 +12,7 @@
 //	item_vectors.safetensors      tensor "vectors", items x dimension, float32 or float16
 //	item_popularity.safetensors   tensor "vectors", items x 1; see Dataset.Popularity
 //	item_recent.safetensors       optional, tensor "vectors", items x 3; see Vectors.Recent
-//	growth/                       optional, what later days need; see Growth
+//	growth/                       optional, what later days need; see Growth, Listing and Erased
 //	leave_one_out/sequences/      optional, the users with their targets; see OpenWithTargets
 //	requests/part-*.parquet       optional, one row per ranking request: user, time_ms, chunk, and
 //	                              the lists item, surface, labels, counters, user_vectors

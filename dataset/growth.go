@@ -21,8 +21,8 @@ const GrowthDir = "growth"
 // lateDir has the items, vectors and sequences of the late actions, in the layout of a data set.
 const lateDir = GrowthDir + "/late"
 
-// Growth has what a data set needs to take the actions of later days. No training reads it, so it
-// is no part of the digest.
+// Growth has what a data set needs to take the actions of later days. It affects no training, so
+// it is no part of the digest.
 type Growth struct {
 	Options json.RawMessage `json:"options,omitempty"` // with which the importer reads a log
 	// Late actions are those on items outside the catalogue: items that came after the cut, or that
@@ -63,13 +63,21 @@ func (m *Meta) growthFiles() []File {
 	return m.Growth.Files
 }
 
+// findGrowthFile describes a file below GrowthDir. It returns the zero value if there is none.
+func (m *Meta) findGrowthFile(name string) File {
+	for _, f := range m.growthFiles() {
+		if f.Name == GrowthDir+"/"+name {
+			return f
+		}
+	}
+	return File{}
+}
+
 // ReadGrowthFile returns the bytes of a file below GrowthDir, or nil if the data set has no such
 // file.
 func (d *Dataset) ReadGrowthFile(ctx context.Context, name string) ([]byte, error) {
-	for _, f := range d.meta.growthFiles() {
-		if f.Name == GrowthDir+"/"+name {
-			return fetchFile(ctx, d.src, f)
-		}
+	if f := d.meta.findGrowthFile(name); f.Name != "" {
+		return fetchFile(ctx, d.src, f)
 	}
 	return nil, nil
 }

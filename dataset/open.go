@@ -33,8 +33,9 @@ type Dataset struct {
 	recent     []float32 // see Vectors.Recent
 	texts      *mapping  // of the items; nil before they are loaded
 
-	listing Listing
-	retired []int32 // the keys of listing.RetiredMS, ascending
+	listing      Listing
+	retired      []int32 // the keys of listing.RetiredMS, ascending
+	lacksEntries bool    // see LacksEntries
 
 	requests []atomic.Pointer[RequestPart] // by file; nil before the file is loaded
 }

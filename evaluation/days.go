@@ -47,6 +47,7 @@ func openDays(o *Options, later *dataset.Dataset, fromMS, untilMS int64, firstUs
 		}
 	}
 	p.beginStage(o, "terms")
+	p.retired = listRetiredBy(o.Data, fromMS)
 	laterMeta := later.Meta()
 	for u := range o.Data.Users() {
 		q := o.Data.User(u)
@@ -58,6 +59,7 @@ func openDays(o *Options, later *dataset.Dataset, fromMS, untilMS int64, firstUs
 			q = findUser(later, q.ID)
 		}
 		m.targets, _ = listPositives(&q, laterMeta.Positive, q.Past(fromMS+1), q.Past(untilMS+1))
+		m.targets = slices.DeleteFunc(m.targets, p.isRetired)
 		if len(m.targets) > 0 {
 			p.members = append(p.members, m)
 		}

@@ -111,7 +111,8 @@ func (w *workspace) itemAt(place int32) int32 {
 	return w.list.Items[place]
 }
 
-// placeOf returns the place of one of the present member's targets or past items.
+// placeOf returns the place of one of the present member's targets or past items. A retired item
+// has no place.
 func (w *workspace) placeOf(item int32) int32 {
 	if w.list.Items == nil {
 		return item
@@ -159,7 +160,9 @@ func isFinite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 // that remain.
 func (w *workspace) removeHistory(m *member, scores []float64) (targets []int32) {
 	for _, i := range w.p.data.User(int(m.user)).Item[:m.history] {
-		scores[w.placeOf(i)] = removed
+		if !w.p.isRetired(i) {
+			scores[w.placeOf(i)] = removed
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(m.targets), func(t int32) bool { return scores[w.placeOf(t)] == removed })
 }

@@ -124,6 +124,9 @@ type Options struct {
 	// RewindVectors returns the vectors of added items as of a time before the cut, as
 	// importer.RewindVectors does. Without it, these vectors know the days that choose the terms.
 	RewindVectors func(ctx context.Context, asOfMS int64) (map[int32][]float32, error)
+	// IgnoreRetired ranks retired items like all others. A job sets it, because its results must
+	// follow from the data set's digest, which does not cover retirements.
+	IgnoreRetired bool
 	// PerUser adds the recall of every user to the report, for each staleness.
 	PerUser bool
 	// Progress is told for how many users a stage is done, by several goroutines. It may be nil.
@@ -172,6 +175,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		r.Score, r.Notes = &o.Learned.Summary, append(r.Notes, o.Learned.Notes...)
 	}
 	r.noteLeaks(&o, p)
+	r.noteRetired(p)
 	if tied := p.countTiedTargets(); o.Protocol != Window && tied > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf(tiedTargets, tied, p.evaluated))
 	}
@@ -213,9 +217,16 @@ func preparePopulation(o *Options) (*population, error) {
 		return nil, err
 	}
 	p := newPopulation(o.evaluated, o.MinHistory, o.Protocol)
+	if !o.IgnoreRetired {
+		p.retireItems(o.Data.RetiredItems())
+	}
 	p.limitMembers(o.CoverageUsers)
 	if p.evaluated > 0 {
 		return p, nil
+	}
+	if p.retiredTargets > 0 {
+		return nil, fmt.Errorf("data set %s has no user to evaluate, because all %d targets are retired items: "+
+			"want a data set from before their retirement", p.meta.Name, p.retiredTargets)
 	}
 	if o.Protocol == Window && p.meta.CutMS == p.meta.LastMS {
 		return nil, fmt.Errorf("data set %s has no user to evaluate, because its cut is its last action: "+

@@ -62,6 +62,7 @@ func (l *LateItems) Measure(ctx context.Context, o Options, first int) (err erro
 		return err
 	}
 	p := newPopulation(o.Data, o.MinHistory, Window)
+	p.retireItems(o.Data.RetiredItems())
 	for k := range p.members {
 		m := &p.members[k]
 		m.targets = slices.DeleteFunc(m.targets, func(item int32) bool { return int(item) < first })
@@ -84,7 +85,9 @@ func (l *LateItems) Measure(ctx context.Context, o Options, first int) (err erro
 		outcomes[k] = w.measureTargets(scores, p.members[k].targets)
 	})
 	among := summarizeRecall(outcomes)
-	l.Items, l.Among = p.items-first, &among
+	retiredBefore, _ := slices.BinarySearch(p.retired, int32(first))
+	l.Items = p.items - first - len(p.retired[retiredBefore:])
+	l.Among = &among
 	return err
 }
 

@@ -22,6 +22,7 @@ type embedder struct {
 	host     device.Device      // opened if dev cannot search; may be nil
 	search   *scoring.Search    // the newest one; may be nil
 	searched *scoring.Catalogue // of search
+	retired  []int32            // the items that search leaves out
 	// The terms of the score, and what they know at the cut. Both are nil if the towers score
 	// alone.
 	terms     *scoring.Terms

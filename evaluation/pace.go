@@ -37,7 +37,7 @@ func (v *validation) chooseTrendHours(c *scoring.Catalogue) (chosen int) {
 func (v *validation) measureTrends(trends []float64) []float64 {
 	var ranked []int32
 	for item, trend := range trends {
-		if trend > 0 {
+		if trend > 0 && !v.isRetired(int32(item)) {
 			ranked = append(ranked, int32(item))
 		}
 	}

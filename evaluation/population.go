@@ -17,6 +17,9 @@ type population struct {
 	evaluated int      // number of members with targets
 	stage     string
 	progress  func(stage string, done, users int) // may be nil
+
+	retired        []int32 // items that no ranking has, ascending; see retireItems
+	retiredTargets int     // positives on these items that would have been targets
 }
 
 // beginStage names what the members are ranked for from now on.

@@ -30,9 +30,11 @@ func (e *embedder) searchFor(ctx context.Context, p *population, c *scoring.Cata
 		e.embedded = p
 		e.users, err = e.embedPopulation(ctx, p)
 	}
-	if err == nil && (e.search == nil || e.searched != c) {
+	if err == nil && (e.search == nil || e.searched != c || !slices.Equal(e.retired, p.retired)) {
 		e.closeSearch()
 		e.searched = c
+		e.retired = p.retired
+		only = p.withoutRetired(only)
 		e.search, err = e.openSearch(ctx, scoring.SearchOptions{Device: e.dev, Embeddings: e.items, Dim: e.Dim, Catalogue: c, Only: only, Learned: e.learned})
 	}
 	return &shortlists{search: e.search, users: e.users, dim: e.Dim, count: count, learned: e.learned}, err

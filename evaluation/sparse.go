@@ -48,11 +48,21 @@ func (s *sheet) eachItem(yield func(int32) bool) {
 	}
 }
 
+// removeItems takes the scores of some items off the sheet.
+func (s *sheet) removeItems(remove func(item int32) bool) {
+	for item := range s.eachItem {
+		if remove(item) {
+			s.marks[item>>6] &^= 1 << (item & 63)
+		}
+	}
+}
+
 func (b sparseScores) open(p *population) (blockScorer, error) {
 	s, order, lists := newSheet(p.items), make([]int32, p.items), make([]scoring.Shortlist, 1)
 	for i := range order {
 		order[i] = int32(i)
 	}
+	order = slices.DeleteFunc(order, p.isRetired)
 	slices.SortFunc(order, func(i, j int32) int { return cmp.Or(cmp.Compare(b.common[j], b.common[i]), cmp.Compare(i, j)) })
 	write := func(int, *sheet) {}
 	if b.newWriter != nil {
@@ -63,6 +73,9 @@ func (b sparseScores) open(p *population) (blockScorer, error) {
 		write(k, s)
 		for _, item := range slices.Concat(p.readActions(k).Item, p.members[k].targets) {
 			s.scoreOf(item, b.common[item])
+		}
+		if len(p.retired) > 0 {
+			s.removeItems(p.isRetired)
 		}
 		b.makeShortlist(&lists[0], s, order)
 		return lists, nil

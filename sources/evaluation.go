@@ -30,6 +30,7 @@ func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (e tr
 	}
 	defer func() { err = errors.Join(err, o.Data.Close()) }()
 	o.Job, o.Threads, o.SkipBaselines, o.TowersOnly = d.what, 1, true, true
+	o.IgnoreRetired = true
 	o.CoverageUsers = 1 // coverage is not reported, so only the evaluated users are ranked
 	if m := o.Data.Meta(); m.HasLeaveOneOut() {
 		// Curves choose settings and checkpoints, so they must not see the test.

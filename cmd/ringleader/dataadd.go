@@ -36,9 +36,15 @@ cut of NEW is where its traffic ends, so a job trains on everything. A SOURCE wi
 day without actions.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be
-recommended before their first action.`,
+recommended before their first action.
+
+--retire-items, --restore-items and --erase-users each read a text file with one id on
+each line, and need no SOURCE. A retired item appears in no list until it is restored,
+but stays in the users' histories. An erased user's rows are removed, and are also left
+out of all later sources.`,
 		Example: "  ringleader data add shop-0301 day.csv --out shop-0302\n" +
-			"  ringleader data add shop-0301 day.csv --items products.csv --keep-days 365 --out shop-0302",
+			"  ringleader data add shop-0301 day.csv --items products.csv --keep-days 365 --out shop-0302\n" +
+			"  ringleader data add shop-0302 --retire-items sold-out.txt --erase-users closed.txt --out shop-0302b",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := completeOptions(cmd, &o.Options, args[1:], sqlFile); err != nil {
@@ -76,6 +82,9 @@ recommended before their first action.`,
 	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated")
 	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until N users have chosen it; 0 takes all items (default: as in the import)")
 	f.BoolVar(&o.RoundVectors, "round-vectors", false, "from now on, round the vectors of new items to half precision, so that the data set keeps that precision")
+	f.StringVar(&o.RetireItems, "retire-items", "", "FILE: ids of items that must no longer be recommended")
+	f.StringVar(&o.RestoreItems, "restore-items", "", "FILE: ids of retired items that may be recommended again")
+	f.StringVar(&o.EraseUsers, "erase-users", "", "FILE: ids of users whose rows are removed, now and from later sources")
 	addCacheFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)
 }

@@ -24,6 +24,10 @@ type AddOptions struct {
 	// RoundVectors rounds the vectors of new items to half precision. The data set stores it.
 	RoundVectors bool
 	Cache        string // of dataset.Open, for the old data set; empty: a temporary one
+
+	// These name text files with one id on each line, and may be empty. A retired item appears in
+	// no list until it is restored. An erased user's rows are left out, also from later sources.
+	RetireItems, RestoreItems, EraseUsers string
 }
 
 // Add writes a new data set with all of an old one, and the actions of further logs. Items, action
@@ -53,7 +57,7 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 	defer func() { err = errors.Join(err, out.close(err == nil)) }()
 	var copies fetched
 	defer func() { err = copies.close(err) }()
-	if err := copies.fetchInputs(ctx, &a.Options); err != nil {
+	if err := copies.fetchInputs(ctx, &a.Options, &a.RetireItems, &a.RestoreItems, &a.EraseUsers); err != nil {
 		return meta, err
 	}
 	cache := cmp.Or(o.Cache, filepath.Join(out.work.Path, "cache"))
@@ -109,7 +113,7 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 		a.options.SkipBad, a.options.AllowFuture = had.SkipBad, had.AllowFuture
 	}
 	o.Split, o.Holdout, o.Requests = SplitTime, old.Holdout, ""
-	a.KeepDays = o.KeepDays
+	a.AddOptions = o
 	a.Options, err = o.withDefaults()
 	return a, err
 }
@@ -125,7 +129,11 @@ func (a *addition) writeFolder(ctx context.Context, data *dataset.Dataset, out *
 		return *a.old, err
 	}
 	g.say = func(what, format string, args ...any) { db.decide(&a.Options, what, format, args...) }
-	if err := errors.Join(a.readLogs(ctx, db, g), db.close()); err != nil {
+	err = a.readLists(ctx, g)
+	if err == nil {
+		err = a.readLogs(ctx, db, g)
+	}
+	if err := errors.Join(err, db.close()); err != nil {
 		return *a.old, err
 	}
 	if a.old.Ranking != nil {
@@ -154,11 +162,32 @@ func (a *addition) chooseCut(g *growth, firstMS, lastMS int64) (cutMS int64, err
 	return cutMS, nil
 }
 
+// readLists gives a growth the items to retire and to restore, and erases users from it.
+func (a *addition) readLists(ctx context.Context, g *growth) (err error) {
+	g.retire, err = readIDList("retire-items", a.RetireItems)
+	if err != nil {
+		return err
+	}
+	g.restore, err = readIDList("restore-items", a.RestoreItems)
+	if err != nil {
+		return err
+	}
+	users, err := readIDList("erase-users", a.EraseUsers)
+	if err != nil || users == nil {
+		return err
+	}
+	unknown, err := g.eraseUsers(ctx, users)
+	if len(unknown) > 0 { // only logged: dataset.json must not have the id
+		a.Log(fmt.Sprintf("unknown: %d of %d ids of the option erase-users are not in the data set, such as %q", len(unknown), len(users), unknown[0]))
+	}
+	return err
+}
+
 // readLogs adds the sources, the items and the vectors to the pool of a growth.
 func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error {
 	o := &a.Options
 	db.adding, db.timeFormat = true, cmp.Or(o.TimeFormat, a.options.FoundFormat)
-	hasRows, err := a.readActions(ctx, db)
+	hasRows, err := a.readActions(ctx, db, g)
 	if err != nil {
 		if a.old.Growth == nil {
 			err = fmt.Errorf("%w; the data set does not store the options of its import, so give them again", err)
@@ -202,10 +231,13 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 }
 
 // readActions creates the table actions, which is empty after a day without actions.
-func (a *addition) readActions(ctx context.Context, db *database) (hasRows bool, err error) {
+func (a *addition) readActions(ctx context.Context, db *database, g *growth) (hasRows bool, err error) {
 	if o := &a.Options; len(o.Sources) > 0 {
 		err := db.readSources(ctx, o)
 		if err == nil {
+			if err := db.dropErased(ctx, g); err != nil {
+				return false, err
+			}
 			return true, a.checkActions(ctx, db)
 		}
 		// An empty file says nothing about the other sources of a query.

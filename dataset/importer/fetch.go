@@ -35,8 +35,8 @@ type remoteObject struct {
 }
 
 // fetchInputs replaces the options that name objects by the paths of copies.
-func (f *fetched) fetchInputs(ctx context.Context, o *Options) (err error) {
-	inputs := []*string{&o.Items, &o.Vectors, &o.Requests}
+func (f *fetched) fetchInputs(ctx context.Context, o *Options, more ...*string) (err error) {
+	inputs := append([]*string{&o.Items, &o.Vectors, &o.Requests}, more...)
 	for i := range o.Sources {
 		inputs = append(inputs, &o.Sources[i])
 	}

@@ -27,7 +27,12 @@ type growth struct {
 	evalDays    float64 // 0: as before
 	keepDays    float64 // 0: all
 	findsStrays bool
-	retiredMS   map[string]int64 // by the item's id; a time after endMS stands for endMS
+
+	retire, restore []string       // ids of items; nil without a list
+	erased          dataset.Erased // now and on earlier days
+	erasedActions   int64          // of the old data set, with its late ones
+	// time range of the old data set without the erased users
+	keptFirstMS, keptLastMS int64
 
 	meta           dataset.Meta    // of the new data set
 	listing        dataset.Listing // of the new data set
@@ -54,7 +59,12 @@ func openGrowth(ctx context.Context, old *dataset.Dataset) (*growth, error) {
 	if err != nil {
 		return nil, err
 	}
-	g.retiredMS = retirementsByID(old.Listing(), items)
+	g.erased, err = old.ReadErased(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g.keptFirstMS = m.FirstMS
+	g.keptLastMS = m.LastMS
 	g.pool = newPool(items)
 	g.pool.addLog(late, false)
 	return g, nil
@@ -103,7 +113,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 		err = g.writeItems(ctx, w, dir, log.Items, extension)
 	}
 	if err == nil {
-		err = errors.Join(w.Late(late), w.Listing(g.listing), g.options.writeTo(w))
+		err = errors.Join(w.Late(late), w.Listing(g.listing), w.Erased(g.erased), g.options.writeTo(w))
 	}
 	if err != nil {
 		return g.meta, errors.Join(err, w.Abort())
@@ -118,7 +128,7 @@ func (g *growth) planMeta(ctx context.Context) (log, late *dataset.Log, err erro
 	old := g.old.Meta()
 	positive := slices.Concat(g.options.Positive, listPositive(&old))
 	catalogue, outside := g.pool.split(old.Items, g.options.leastUsers(), positive)
-	firstMS, lastMS := old.FirstMS, old.LastMS
+	firstMS, lastMS := g.keptFirstMS, g.keptLastMS
 	for _, a := range catalogue.actions {
 		firstMS, lastMS = min(firstMS, a.timeMS), max(lastMS, a.timeMS)
 	}
@@ -154,7 +164,10 @@ func (g *growth) planMeta(ctx context.Context) (log, late *dataset.Log, err erro
 		return nil, nil, err
 	}
 	g.meta = m
-	g.planListing(log.Items, lastMS)
+	g.planEntries(len(log.Items), lastMS)
+	if err := g.planRetirements(catalogue); err != nil {
+		return nil, nil, err
+	}
 	for i, t := range m.Types[len(old.Types):] {
 		g.say("types", "%q is new; positive: %t, which the option positive decides", t, m.Positive[len(old.Types)+i])
 	}
@@ -196,7 +209,7 @@ func (g *growth) writeUsers(
 	}
 	added = m.SortUsers(added)
 	var rows []row
-	err := g.old.EachUser(ctx, func(s dataset.Sequence) error {
+	err := g.eachKeptUser(ctx, func(s dataset.Sequence) error {
 		for ; len(added) > 0 && m.CompareUsers(added[0].ID, s.ID) < 0; added = added[1:] {
 			if err := write(added[0], 0); err != nil {
 				return err
@@ -233,7 +246,7 @@ func (g *growth) writeItems(ctx context.Context, w *dataset.Writer, dir string, 
 	}
 	var vectors dataset.Vectors
 	// A log that brings nothing must change nothing, though more items are settled by now.
-	if old.Origin != "" && g.added+g.dropped == 0 && len(items) == old.Items && g.meta.CutMS == old.CutMS &&
+	if old.Origin != "" && g.added+g.dropped+g.erasedActions == 0 && len(items) == old.Items && g.meta.CutMS == old.CutMS &&
 		!g.pool.changed && !given && slices.Equal(old.Positive, g.meta.Positive) {
 		vectors = g.old.Vectors()
 	} else {

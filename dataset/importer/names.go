@@ -65,5 +65,10 @@ func (g *growth) eachName(ctx context.Context, use func(knownName) error) error 
 			}
 		}
 	}
-	return g.old.EachUserID(ctx, func(id string) error { return use(knownName{Kind: "user", ID: id}) })
+	return g.old.EachUserID(ctx, func(id string) error {
+		if g.erasedActions > 0 && g.isErased(id) {
+			return nil
+		}
+		return use(knownName{Kind: "user", ID: id})
+	})
 }

@@ -33,7 +33,7 @@ func (g *growth) findTrafficEnd(ctx context.Context, added []action, lastMS int6
 	for i := range added {
 		traffic.Add(added[i].user, added[i].timeMS)
 	}
-	err := g.old.EachUser(ctx, func(s dataset.Sequence) error {
+	err := g.eachKeptUser(ctx, func(s dataset.Sequence) error {
 		traffic.Add(s.ID, s.TimeMS...)
 		return nil
 	})

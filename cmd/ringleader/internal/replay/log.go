@@ -92,10 +92,27 @@ func (h *history) addDay(ctx context.Context, before *day, untilMS int64) (*day,
 		return nil, err
 	}
 	o := importer.AddOptions{Options: importer.Options{Sources: sources, Out: h.dayDir(untilMS)}}
+	o.RetireItems, err = h.writeRetired(untilMS)
+	if err != nil {
+		return nil, err
+	}
 	if _, err := importer.Add(ctx, dataset.Dir(before.dir), o); err != nil {
 		return nil, err
 	}
 	return openDay(ctx, o.Out)
+}
+
+// writeRetired lists the items that were retired before a time, and returns the file's name.
+func (h *history) writeRetired(untilMS int64) (string, error) {
+	path := filepath.Join(h.dir, "retired.csv")
+	return path, writeCSV(path, func(write func(...string)) {
+		for _, item := range h.all.RetiredItems() {
+			if sinceMS, _ := h.all.RetiredMS(item); sinceMS < untilMS {
+				id, _, _ := h.all.Item(int(item))
+				write(id)
+			}
+		}
+	})
 }
 
 func (h *history) dayDir(untilMS int64) string {

@@ -1,0 +1,125 @@
+package importer
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/spelling"
+)
+
+// hashErased returns what a data set remembers of an erased id. With anySpelling, 17 and 17.0 have
+// the same hash, which no exact id has.
+func hashErased(id string, anySpelling bool) [sha256.Size]byte {
+	if anySpelling {
+		if number, ok := spelling.WholeNumber(id); ok {
+			return sha256.Sum256([]byte("number:" + number))
+		}
+	}
+	return sha256.Sum256([]byte("id:" + id))
+}
+
+func (g *growth) isErased(id string) bool {
+	return len(g.erased) > 0 && (g.erased[hashErased(id, false)] || g.erased[hashErased(id, true)])
+}
+
+// eachKeptUser calls use for the users of the old data set who are not erased, in order.
+func (g *growth) eachKeptUser(ctx context.Context, use func(dataset.Sequence) error) error {
+	return g.old.EachUser(ctx, func(s dataset.Sequence) error {
+		if g.erasedActions > 0 && g.isErased(s.ID) {
+			return nil
+		}
+		return use(s)
+	})
+}
+
+// eraseUsers adds ids to the erased users, drops their late actions, and finds the time range of
+// the other users. It returns the ids that the old data set has neither stored nor erased.
+func (g *growth) eraseUsers(ctx context.Context, ids []string) (unknown []string, err error) {
+	var numbers spelling.Numbers
+	err = g.old.EachUserID(ctx, func(id string) error {
+		numbers.Add(id)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	anySpelling := !numbers.HasFraction()
+	unseen := map[[sha256.Size]byte]string{}
+	for _, id := range ids {
+		if !g.isErased(id) {
+			hash := hashErased(id, anySpelling)
+			g.erased[hash] = true
+			unseen[hash] = id
+		}
+	}
+
+	var kept []action
+	for _, a := range g.pool.actions {
+		if g.isErased(a.user) {
+			delete(unseen, hashErased(a.user, anySpelling))
+			g.erasedActions++
+		} else {
+			kept = append(kept, a)
+		}
+	}
+	g.pool.actions = kept
+
+	g.keptFirstMS = math.MaxInt64
+	g.keptLastMS = math.MinInt64
+	err = g.old.EachUser(ctx, func(s dataset.Sequence) error {
+		if g.isErased(s.ID) {
+			delete(unseen, hashErased(s.ID, anySpelling))
+			g.erasedActions += int64(len(s.Item))
+		} else {
+			g.keptFirstMS = min(g.keptFirstMS, s.TimeMS[0])
+			g.keptLastMS = max(g.keptLastMS, s.TimeMS[len(s.TimeMS)-1])
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if g.keptFirstMS > g.keptLastMS {
+		return nil, fmt.Errorf("erase-users: the list names all %d users of the data set: want at least one to remain", g.old.Users())
+	}
+	g.say("erased", "%d ids listed, and %d actions of the data set removed; %d ids are unknown, and their later rows are left out too",
+		len(ids), g.erasedActions, len(unseen))
+	return slices.Sorted(maps.Values(unseen)), nil
+}
+
+// idsAtATime is the number of ids in one SQL statement.
+const idsAtATime = 10_000
+
+// dropErased deletes the rows of erased users from the table actions. It must precede all notes
+// that quote an id, because dataset.json keeps the notes.
+func (db *database) dropErased(ctx context.Context, g *growth) error {
+	if len(g.erased) == 0 {
+		return nil
+	}
+	users, err := db.queryTexts(ctx, "SELECT DISTINCT u FROM actions")
+	if err != nil {
+		return err
+	}
+	var quoted []string
+	for _, id := range users {
+		if g.isErased(id) {
+			quoted = append(quoted, quoteText(id))
+		}
+	}
+	if len(quoted) == 0 {
+		return nil
+	}
+	for some := range slices.Chunk(quoted, idsAtATime) {
+		if err := db.exec(ctx, "DELETE FROM actions WHERE u IN ("+strings.Join(some, ", ")+")"); err != nil {
+			return err
+		}
+	}
+	g.say("erased", "the sources have rows of %d erased users, which are left out", len(quoted))
+	return db.groupActions(ctx)
+}
