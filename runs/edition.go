@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/serving/server"
@@ -21,6 +23,9 @@ import (
 type places struct {
 	data, digest  string
 	model, ranker string // runs or checkpoints; empty: none
+	listing       string // dataset.Meta.ListingKey, which the digest does not cover
+	// A data set opens without the file of its entry times, which a copy may bring later.
+	lacksEntries bool
 }
 
 // edition is a data set of a server, with the sources of its models.
@@ -40,7 +45,7 @@ type editions struct {
 	warn    io.Writer
 
 	current *edition
-	refused string // the places and checkpoints of the last edition that cannot be served
+	refused string // the places and file stamps of the last edition that cannot be served
 }
 
 // maxPointer is the size of the largest file that names a place, in bytes.
@@ -87,7 +92,18 @@ func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
 	}
 	meta, err := e.opener.ReadDataMeta(ctx, p.data)
 	p.digest = meta.Digest
-	return p, err
+	p.listing = meta.ListingKey()
+	if err != nil || p.listing == "" {
+		return p, err
+	}
+	store, err := e.opener.OpenStore(ctx, p.data)
+	if err != nil {
+		return p, err
+	}
+	defer store.Close()
+	_, err = store.Stat(ctx, dataset.GrowthDir+"/"+dataset.EnteredName)
+	p.lacksEntries = errors.Is(err, checkpoints.ErrNotExist)
+	return p, nil
 }
 
 // openFirst opens the edition with which the server starts.
@@ -99,25 +115,24 @@ func (e *editions) openFirst(ctx context.Context) error {
 	return err
 }
 
-// loadNext implements server.Options.NextEdition. It reads data and models that do not fit each
-// other only once.
+// loadNext implements server.Options.NextEdition. It reads data and models that it has refused
+// again only when their files change.
 func (e *editions) loadNext(ctx context.Context) (*server.Edition, error) {
 	p, err := e.findPlaces(ctx)
 	if err != nil || p == e.current.places {
 		return nil, err
 	}
-	attempt := fmt.Sprint(p)
+	attempt := fmt.Sprint(p) + stampData(ctx, e.opener, p.data)
 	for _, run := range []string{p.model, p.ranker} {
 		if run != "" {
-			newest, _ := findNewest(ctx, e.opener, run) // loading the model names an error
-			attempt += " " + newest
+			attempt += " " + stampRun(ctx, e.opener, run)
 		}
 	}
 	if attempt == e.refused {
 		return nil, nil
 	}
 	refuse := func(err error) {
-		if exitcode.Of(ctx, err) == exitcode.Input {
+		if exitcode.Of(ctx, err) == exitcode.Input && !errors.Is(err, checkpoints.ErrDenied) {
 			e.refused = attempt
 		}
 	}
@@ -185,9 +200,11 @@ func (e *editions) checkData(next *edition) error {
 		return nil
 	}
 	old := e.current.Data.Meta()
-	if 2*m.Users < old.Users || 2*m.Items < old.Items {
+	// Retiring loses no item, and the next data set need not have the items that are retired now.
+	offered := old.Items - len(e.current.Data.RetiredItems())
+	if 2*m.Users < old.Users || 2*m.Items < offered {
 		return fmt.Errorf("it has %d users and %d items, and the server has %d and %d; "+
-			"want a data set with the whole log, from `ringleader data add`, or a new server", m.Users, m.Items, old.Users, old.Items)
+			"want a data set with the whole log, from `ringleader data add`, or a new server", m.Users, m.Items, old.Users, offered)
 	}
 	if next.places.ranker != "" && !slices.Equal(m.Ranking.Labels, old.Ranking.Labels) {
 		return fmt.Errorf("it has the labels %q; want %q, or a new server", m.Ranking.Labels, old.Ranking.Labels)

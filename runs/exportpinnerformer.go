@@ -31,7 +31,8 @@ type exportConfig struct {
 	Surfaces  []string  `json:"surfaces"`
 	Durations bool      `json:"durations"`
 	// HeldoutUsers are the first users of the histories.
-	HeldoutUsers int `json:"heldout_users"`
+	HeldoutUsers int     `json:"heldout_users"`
+	RetiredItems []int32 `json:"retired_items,omitempty"`
 }
 
 // ExportPinnerFormer fills a new directory with a model and with all that Embed would read of a
@@ -71,6 +72,7 @@ func writeExport(ctx context.Context, dir string, c *backends.Checkpoint, params
 	config := exportConfig{
 		Version: 1, State: c.State.Digest().String(), AsOfMS: data.asOfMS, Model: c.Job.What.Model, Precision: c.Job.What.Precision,
 		Actions: m.Types, Positive: m.Positive, Surfaces: append([]string{}, m.Surfaces...), Durations: m.Durations, HeldoutUsers: heldout,
+		RetiredItems: data.RetiredItems(),
 	}
 	asJSON := func(value any) func(io.Writer) error {
 		return func(w io.Writer) error { return json.NewEncoder(w).Encode(value) }

@@ -31,6 +31,9 @@ func fitToData(
 ) (*fitted, error) {
 	what, m := c.Job.What, data.Meta()
 	f := &fitted{Checkpoint: c, params: c.State.Params, trainedUntilMS: m.CutMS}
+	if data.LacksEntries() {
+		printNotes(warn, "this copy of the data set lacks "+dataset.GrowthDir+"/"+dataset.EnteredName+", so the score does not know when items entered the catalogue")
+	}
 	if m.IsData(what.DataDigest) {
 		return f, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -37,25 +38,40 @@ type modelSource struct {
 	device     device.Device
 	warn       io.Writer
 
-	newest string // directory of the newest checkpoint when a model was loaded last
-	found  string // the same, when a checkpoint was read last
+	newest runView // when a model was loaded last
+	found  runView // when a checkpoint was read last
 	served *server.Model
 	known  *scoring.Catalogue // of the sample; nil until a model needs it
+
+	choice scoreChoice // of the newest model
+	// awaitsEmbeddings says that the files of embeddings could not be read for the newest model.
+	awaitsEmbeddings bool
+	embeddingsStamp  string // of the files that were found damaged for that model
 
 	usesStoredTerms bool // the newest model ranks with terms that its run has stored
 
 	program *program.Program // of the run's job; nil before the first model, and for other jobs
 }
 
-// loadNext returns the model of a newer checkpoint, or nil if the run has no newer one. A damaged
-// checkpoint is read only once. s may be nil.
+// runView is what a run had at one time.
+type runView struct {
+	dir   string // of the newest checkpoint
+	stamp string // see stampRun; empty unless that checkpoint was skipped as damaged
+}
+
+// loadNext returns the model of a newer checkpoint, or the same model with embeddings that have
+// arrived, or nil. Damaged files are read again only when they change. s may be nil.
 func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
 	if s == nil {
 		return nil, nil
 	}
 	newest, err := findNewest(ctx, s.opener, s.runURL)
-	if err != nil || newest == s.newest {
+	if err != nil {
 		return nil, err
+	}
+	hasChanged := s.newest.stamp != "" && s.newest.stamp != stampRun(ctx, s.opener, s.runURL)
+	if newest == s.newest.dir && !hasChanged {
+		return s.retryEmbeddings(ctx), nil
 	}
 	before := s.served
 	m, err := s.loadNewest(ctx)
@@ -63,6 +79,22 @@ func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
 		return nil, err
 	}
 	return m, nil
+}
+
+// retryEmbeddings returns the served model with the files of embeddings, if these were unusable and
+// now are complete. Otherwise it returns nil.
+func (s *modelSource) retryEmbeddings(ctx context.Context) *server.Model {
+	if !s.awaitsEmbeddings {
+		return nil
+	}
+	m := *s.served
+	if s.readEmbeddings(ctx, &m, s.choice) != nil {
+		return nil // addScore has printed a note
+	}
+	printNotes(s.warn, "the files of --embeddings are complete now, and the server uses them")
+	s.awaitsEmbeddings = false
+	s.served = &m
+	return &m
 }
 
 // findNewest returns the directory of the newest checkpoint of the run.
@@ -104,12 +136,18 @@ func (s *modelSource) loadNewest(ctx context.Context) (*server.Model, error) {
 
 // readNewest reads the newest good checkpoint, and refuses one of the wrong kind.
 func (s *modelSource) readNewest(ctx context.Context) (_ *backends.Checkpoint, err error) {
-	if s.found, err = findNewest(ctx, s.opener, s.runURL); err != nil {
+	dir, err := findNewest(ctx, s.opener, s.runURL)
+	if err != nil {
 		return nil, err
 	}
+	stamp := stampRun(ctx, s.opener, s.runURL)
 	c, err := s.opener.LoadCheckpointWithJob(ctx, s.runURL, s.warn)
 	if err != nil {
 		return nil, err
+	}
+	s.found = runView{dir: dir}
+	if !strings.HasSuffix(c.URL, dir) {
+		s.found.stamp = stamp
 	}
 	if err := s.opener.CheckModel(c); err != nil {
 		return nil, err
@@ -146,9 +184,10 @@ func (s *modelSource) loadModel(ctx context.Context, c *backends.Checkpoint) (*s
 		if err := s.addScore(ctx, f, m, warn); err != nil {
 			return nil, err
 		}
+		s.served = m
 	}
-	s.newest, s.served = s.found, m
-	return m, nil
+	s.newest = s.found
+	return s.served, nil
 }
 
 // scoreChoice says with what a model ranks.
@@ -185,7 +224,11 @@ func (s *modelSource) addScore(ctx context.Context, f *fitted, m *server.Model, 
 	if !isFirst {
 		o.Threads = 1
 	}
+	s.choice = choice
+	s.embeddingsStamp = ""
+	s.awaitsEmbeddings = false
 	if err := s.readEmbeddings(ctx, m, choice); err != nil {
+		s.awaitsEmbeddings = true
 		if err = fmt.Errorf("--embeddings %s: %w", s.embeddings, err); isFirst {
 			return backends.WithStoreCode(err)
 		}
@@ -205,8 +248,8 @@ func (s *modelSource) addScore(ctx context.Context, f *fitted, m *server.Model, 
 }
 
 // readEmbeddings gives a model the items that Embed has written for it, and the chosen score if the
-// files have it.
-func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model, choice scoreChoice) error {
+// files have it. It does not read files again that it has found damaged.
+func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model, choice scoreChoice) (err error) {
 	if s.embeddings == "" {
 		return nil
 	}
@@ -216,10 +259,19 @@ func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model, choic
 	}
 	defer store.Close()
 	data := s.data.Meta()
-	g, err := serving.FindGeneration(ctx, store, serving.Identity{State: m.State.String(), Job: m.Job.Digest().String(), Data: data.Digest, AsOfMS: s.asOfMS})
+	g, err := serving.FindGeneration(ctx, store, serving.Identity{State: m.State.String(), Job: m.Job.Digest().String(), Data: data.Digest, Retired: data.RetiredKey(), AsOfMS: s.asOfMS})
 	if err != nil {
 		return err
 	}
+	stamp := stampFiles(ctx, store, g.Generation)
+	if stamp == s.embeddingsStamp {
+		return errors.New("the damaged files have not changed")
+	}
+	defer func() {
+		if checkpoints.IsDamage(err) {
+			s.embeddingsStamp = stamp
+		}
+	}()
 	items, err := g.ReadItems(ctx, store)
 	if err != nil {
 		return err

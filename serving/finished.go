@@ -72,6 +72,9 @@ func (x *export) findFinishedGeneration(ctx context.Context) (*Manifest, error) 
 	if errors.Is(err, checkpoints.ErrNotExist) || err == nil && (m.Score == nil) != (x.FitScore == nil) {
 		return nil, nil
 	}
+	if err == nil && m.Score != nil && m.Listing != x.Data.ListingKey() {
+		return nil, nil // the score knows other entry times
+	}
 	if err == nil {
 		err = m.verifyFiles(ctx, x.Out)
 	}
@@ -83,6 +86,7 @@ func (x *export) findFinishedGeneration(ctx context.Context) (*Manifest, error) 
 		return nil, err
 	}
 	x.countUsers(&x.report.Found, m.Users)
+	m.ErasedUsers = x.meta.ErasedUsers() // erasing an unknown id changes no file
 	return m, nil
 }
 

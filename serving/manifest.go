@@ -44,6 +44,9 @@ type Identity struct {
 	Terms     *scoring.Terms  `json:"terms,omitempty"` // nil: the towers score alone
 	// TrendUsers is scoring.Catalogue.TrendUsers. It tells full trends from sampled ones.
 	TrendUsers int `json:"trend_users,omitempty"`
+	// Retired is dataset.Meta.RetiredKey. Version 0.9 would recommend retired items; it refuses a
+	// generation with this field, because it computes another name.
+	Retired string `json:"retired,omitempty"`
 }
 
 // Generation returns the name of the directory. Names sort by as-of time. A name does not depend on
@@ -79,6 +82,10 @@ type Manifest struct {
 	// Score describes the learned score; nil: there is none. It follows from the identity, and is
 	// no part of it, so that versions before 0.9 find the same name of the generation.
 	Score *scoring.Summary `json:"score,omitempty"`
+	// Listing is the dataset.Dataset.ListingKey with which Score was fitted.
+	Listing      string `json:"listing,omitempty"`
+	RetiredItems int    `json:"retired_items,omitempty"` // of Items; retired.parquet lists them
+	ErasedUsers  int    `json:"erased_users,omitempty"`  // see dataset.Meta.ErasedUsers
 }
 
 // Volatile holds the fields that may differ between two manifests of the same generation. They
@@ -150,6 +157,11 @@ func ReadManifest(ctx context.Context, store checkpoints.Store, generation strin
 // of its example, so that it does not see the future. If there is no such generation, the error is
 // checkpoints.ErrNotExist.
 func AsOf(ctx context.Context, store checkpoints.Store, ms int64) (*Manifest, error) {
+	return findAsOf(ctx, store, ms, func(*Manifest) bool { return true })
+}
+
+// findAsOf is AsOf among the generations that accept allows.
+func findAsOf(ctx context.Context, store checkpoints.Store, ms int64, accept func(*Manifest) bool) (*Manifest, error) {
 	current, err := ReadManifest(ctx, store, "")
 	if err != nil {
 		return nil, err
@@ -175,7 +187,11 @@ func AsOf(ctx context.Context, store checkpoints.Store, ms int64) (*Manifest, er
 		if err != nil {
 			return nil, err
 		}
-		if current.checkSameModel(&m.Identity) == nil {
+		if m.AsOfMS == current.AsOfMS && slices.Contains(names, current.Generation) && accept(current) {
+			// Retiring and erasing make several generations of one time.
+			return ReadManifest(ctx, store, current.Generation)
+		}
+		if current.checkSameModel(&m.Identity) == nil && accept(m) {
 			return m, nil
 		}
 	}

@@ -17,7 +17,7 @@ func (x *export) writeManifest(ctx context.Context, m *Manifest) (*Manifest, err
 		return m, err
 	}
 	there, err := ReadManifest(ctx, x.Out, m.Generation)
-	if err == nil && slices.Equal(there.Files, m.Files) {
+	if err == nil && slices.Equal(there.Files, m.Files) && there.Listing == m.Listing {
 		return there, nil
 	}
 	if err != nil && !errors.Is(err, checkpoints.ErrCorrupt) {
@@ -42,9 +42,17 @@ func (x *export) publishGeneration(ctx context.Context, m *Manifest) (bool, erro
 	case errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, checkpoints.ErrCorrupt):
 	case err != nil:
 		return false, err
-	case current.checkSameModel(&m.Identity) == nil && current.AsOfMS > m.AsOfMS:
+	case x.isOlderThan(current):
 		x.Note(fmt.Sprintf("%s still names the later generation %s", ManifestName, current.Generation))
 		return false, nil
 	}
 	return true, x.putManifest(ctx, ManifestName, m, false)
+}
+
+// isOlderThan tells whether the current generation must stay, because it knows a later time.
+func (x *export) isOlderThan(current *Manifest) bool {
+	if x.meta.ErasedUsers() > current.ErasedUsers && x.AsOfMS >= x.meta.LastMS {
+		return false // a newer data set ends earlier if an erased user had the last action
+	}
+	return current.checkSameModel(&x.id) == nil && current.AsOfMS > x.AsOfMS
 }

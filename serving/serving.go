@@ -11,6 +11,7 @@
 //	    users.safetensors                  tensor "vectors", users x dim, F16, in the same order
 //	    items.parquet                      item, vector; in the order of the data set's catalogue
 //	    items.safetensors                  tensor "vectors", items x dim, F16
+//	    retired.parquet                    item, row; only if the data set has retired items
 //	    score.safetensors                  the learned score, if Options.FitScore is set
 //	    terms.safetensors                  the terms of the score, if Options.Terms is set
 //	    embeddings.json                    Manifest, written last
@@ -31,10 +32,10 @@
 //
 // A generation becomes visible when it is complete: its manifest is written after all other files,
 // and embeddings.json is replaced after that. If a run is interrupted, readers keep the previous
-// generation. embeddings.json never returns to an earlier as-of time of the same model. A
-// generation of an earlier time is stored beside the current one, for readers that must not see the
-// future (AsOf). Nothing is deleted automatically; users may delete directories that
-// embeddings.json does not name.
+// generation. embeddings.json never returns to an earlier as-of time of the same model, unless the
+// user with the last action was erased. A generation of an earlier time is stored beside the
+// current one, for readers that must not see the future (AsOf). Nothing is deleted automatically;
+// users may delete directories that embeddings.json does not name.
 //
 // # Incremental runs
 //
@@ -191,6 +192,7 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 		State: o.State.String(), Job: o.Job.Digest().String(), Step: o.Step, Data: x.meta.Digest,
 		Numerics: o.Device.Class(), AsOfMS: o.AsOfMS, Dim: x.towers.Dim, PartUsers: o.PartUsers,
 		Actions: x.meta.Types, Surfaces: x.meta.Surfaces, Terms: o.Terms, TrendUsers: cmp.Or(o.Catalogue, &scoring.Catalogue{}).TrendUsers,
+		Retired: x.meta.RetiredKey(),
 	}
 	return x, nil
 }
@@ -235,6 +237,10 @@ func (x *export) makeGeneration(ctx context.Context, previous *previousVectors) 
 	if err != nil {
 		return nil, err
 	}
+	retired, err := x.makeRetired(ctx)
+	if err != nil {
+		return nil, err
+	}
 	terms, err := x.makeTerms(ctx)
 	if err != nil {
 		return nil, err
@@ -245,7 +251,8 @@ func (x *export) makeGeneration(ctx context.Context, previous *previousVectors) 
 	}
 	return x.writeManifest(ctx, &Manifest{
 		Identity: x.id, Generation: x.id.Generation(), Users: x.users, Items: x.meta.Items,
-		Files: slices.Concat(users, items, terms, score), Score: summary,
+		Files: slices.Concat(users, items, retired, terms, score), Score: summary,
+		Listing: x.Data.ListingKey(), RetiredItems: len(x.Data.RetiredItems()), ErasedUsers: x.meta.ErasedUsers(),
 		Volatile: Volatile{
 			Time: x.Now().UTC(), Program: x.Program, Previous: previous.Generation,
 			Found: x.report.Found, Kept: x.report.Kept, Made: x.report.Made,

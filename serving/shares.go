@@ -51,7 +51,7 @@ func (x *export) makeShare(ctx context.Context, v *previousVectors) error {
 	}
 	var otherModels []string
 	for _, id := range x.listUnfinished(ctx) {
-		if id.Data != x.id.Data || id.AsOfMS != x.id.AsOfMS {
+		if id.Data != x.id.Data || id.Retired != x.id.Retired || id.AsOfMS != x.id.AsOfMS {
 			x.Note(fmt.Sprintf("other parts have used another time or data set: %s is unfinished, with %s, and this part has %s. "+
 				"They cannot complete each other; give all parts the same --as-of and --data", id.Generation(), id.describeInput(), x.id.describeInput()))
 		} else if id.PartUsers == x.id.PartUsers {
@@ -63,7 +63,11 @@ func (x *export) makeShare(ctx context.Context, v *previousVectors) error {
 }
 
 func (id *Identity) describeInput() string {
-	return fmt.Sprintf("data %.12s as of %s", id.Data, time.UnixMilli(id.AsOfMS).UTC().Format(time.RFC3339Nano))
+	data := fmt.Sprintf("%.12s", id.Data)
+	if id.Retired != "" {
+		data += fmt.Sprintf(" (retirements %.12s)", id.Retired)
+	}
+	return fmt.Sprintf("data %s as of %s", data, time.UnixMilli(id.AsOfMS).UTC().Format(time.RFC3339Nano))
 }
 
 // takeOverShares handles a run that got a new checkpoint between the shares of one array. If all
@@ -128,7 +132,7 @@ func (x *export) findMissing(ctx context.Context, files int) error {
 // set and time have the same name. Without it, unequal shares would each wait in a generation of
 // their own.
 func (x *export) claimName() string {
-	common := Identity{State: x.id.State, Job: x.id.Job, Data: x.id.Data, AsOfMS: x.id.AsOfMS}
+	common := Identity{State: x.id.State, Job: x.id.Job, Data: x.id.Data, Retired: x.id.Retired, AsOfMS: x.id.AsOfMS}
 	return claimPrefix + common.Generation() + ".json"
 }
 

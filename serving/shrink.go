@@ -16,12 +16,13 @@ func (x *export) checkSize(ctx context.Context) error {
 	if errors.Is(err, checkpoints.ErrUnavailable) {
 		return err
 	}
-	if err != nil || current.checkSameModel(&x.id) == nil && current.AsOfMS > x.AsOfMS {
+	if err != nil || x.isOlderThan(current) {
 		return nil // no current generation opens, or the current one is newer
 	}
-	kept := min(float64(x.users)/float64(current.Users), float64(x.meta.Items)/float64(current.Items))
+	offered := current.Items - current.RetiredItems
+	kept := min(float64(x.users)/float64(current.Users), float64(x.meta.Items)/float64(offered))
 	change := fmt.Sprintf("readers have %d users and %d items, and data set %s has %d and %d",
-		current.Users, current.Items, x.meta.Name, x.users, x.meta.Items)
+		current.Users, offered, x.meta.Name, x.users, x.meta.Items)
 	if kept < .5 && !x.Full {
 		return fmt.Errorf("%w: %s; want a data set with the whole log, from `ringleader data add`, or a full run", ErrShrinks, change)
 	}

@@ -3,6 +3,7 @@ package serving
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -10,11 +11,17 @@ import (
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
-// FindGeneration returns the generation with the State, Job, Data and AsOfMS of an identity.
+// FindGeneration returns the generation with the State, Job, Data, Retired and AsOfMS of an
+// identity.
 func FindGeneration(ctx context.Context, store checkpoints.Store, id Identity) (*Manifest, error) {
 	m, err := ReadManifest(ctx, store, "")
 	if err == nil && m.AsOfMS > id.AsOfMS {
-		m, err = AsOf(ctx, store, id.AsOfMS)
+		m, err = findAsOf(ctx, store, id.AsOfMS, func(m *Manifest) bool {
+			return m.Data == id.Data && m.Retired == id.Retired
+		})
+		if errors.Is(err, checkpoints.ErrNotExist) {
+			m, err = AsOf(ctx, store, id.AsOfMS) // for an error that names the difference
+		}
 	}
 	switch {
 	case err != nil:
@@ -23,6 +30,8 @@ func FindGeneration(ctx context.Context, store checkpoints.Store, id Identity) (
 		return nil, fmt.Errorf("%w: state %s of job %s; want state %s of job %s", ErrOther, m.State, m.Job, id.State, id.Job)
 	case m.Data != id.Data || m.AsOfMS != id.AsOfMS:
 		return nil, fmt.Errorf("they are of data set %s as of %s; want %s as of %s", m.Data, formatTime(m.AsOfMS), id.Data, formatTime(id.AsOfMS))
+	case m.Retired != id.Retired:
+		return nil, errors.New("they have other retired items than the data set; run embed again")
 	}
 	return m, nil
 }

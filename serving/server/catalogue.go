@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/spelling"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
@@ -19,8 +20,8 @@ type catalogue struct {
 	counters     *dataset.Counters  // for the ranker; nil before the first one
 	readers      sync.WaitGroup     // handlers that read the data set
 	popular      []float64          // by item: its score for a user without known items
-	byPopularity []int32
-	interests    map[string][]int32 // the items of each interest
+	byPopularity []int32            // without retired items
+	interests    map[string][]int32 // the items of each interest, with retired ones
 	meta         dataset.Meta
 	asOfMS       int64
 	presentMS    int64 // asOfMS, unless stray timestamps decide that
@@ -32,6 +33,8 @@ type catalogue struct {
 	// candidates of the page, if the server does not find items
 	pageItems []string
 	examples  []string // users that the page shows
+	// how the stored ids write whole numbers
+	itemSpelling, userSpelling spelling.Numbers
 }
 
 func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
@@ -43,11 +46,17 @@ func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
 	for i := range c.meta.Items {
 		id, _, interest := d.Item(i)
 		c.items[id], c.interests[interest] = int32(i), append(c.interests[interest], int32(i))
+		c.itemSpelling.Add(id)
+	}
+	for u := range c.meta.Users {
+		c.userSpelling.Add(d.User(u).ID)
 	}
 	c.presentMS = scoring.FindPresent(d, asOfMS)
 	c.popular = scoring.CountPopular(d, c.presentMS)
 	for item := range int32(c.meta.Items) {
-		c.byPopularity = append(c.byPopularity, item)
+		if !d.Retired(item) {
+			c.byPopularity = append(c.byPopularity, item)
+		}
 	}
 	slices.SortFunc(c.byPopularity, func(a, b int32) int { return cmp.Or(cmp.Compare(c.popular[b], c.popular[a]), cmp.Compare(a, b)) })
 	c.examples = c.findExamples()
@@ -84,7 +93,17 @@ func (c *catalogue) findUser(id string) (s dataset.Sequence, found bool) {
 }
 
 func (c *catalogue) findUserNumber(id string) (u int, found bool) {
-	return sort.Find(c.meta.Users, func(i int) int { return c.meta.CompareUsers(id, c.data.User(i).ID) })
+	return spelling.Find(&c.userSpelling, id, func(id string) (int, bool) {
+		return sort.Find(c.meta.Users, func(i int) int { return c.meta.CompareUsers(id, c.data.User(i).ID) })
+	})
+}
+
+// findItem returns the number of an item, whose id may be spelled as in the imported log.
+func (c *catalogue) findItem(id string) (item int32, found bool) {
+	return spelling.Find(&c.itemSpelling, id, func(id string) (int32, bool) {
+		item, found := c.items[id]
+		return item, found
+	})
 }
 
 // readUser returns the actions of a user up to the as-of time. Appending to the slices copies them.

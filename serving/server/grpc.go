@@ -111,6 +111,10 @@ func readCall(c *servingpb.RecommendRequest) *Request {
 	if c.Candidates != nil {
 		r.Candidates = append([]string{}, c.Candidates.Items...)
 	}
+	if c.User == "" {
+		// Protobuf cannot tell an empty list from none, so a call without a user has a list.
+		r.Actions = []Action{}
+	}
 	for _, a := range c.Actions {
 		r.Actions = append(r.Actions, Action{Item: a.Item, TimeMS: a.TimeMs, Action: a.Action, Surface: a.Surface, Duration: a.Duration})
 	}

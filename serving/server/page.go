@@ -147,7 +147,7 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 		return refuse(http.StatusBadRequest, "%d actions were added: want at most %d", len(p.Added), mostAdded)
 	}
 	request := Request{User: p.User, SkipSeen: p.New, Explain: true, Surface: p.Surface, Candidates: c.pageItems}
-	p.Scope = fmt.Sprintf("%d items", c.meta.Items)
+	p.Scope = fmt.Sprintf("%d items", len(c.byPopularity))
 	if c.pageItems != nil {
 		request.Count, p.Scope = defaultCount, fmt.Sprintf("the %d items that were shown most", len(c.pageItems))
 	}
@@ -225,7 +225,7 @@ func (c *catalogue) listHistory(now choice) []pastAction {
 		without := now
 		without.Added = slices.Concat(now.Added[:k], now.Added[k+1:])
 		text := id
-		if i, ok := c.items[id]; ok {
+		if i, ok := c.findItem(id); ok {
 			text = c.describeItem(i)
 		}
 		list = append(list, pastAction{Text: text, Action: now.Action, Time: "added", Remove: without.link()})
@@ -258,6 +258,9 @@ func (c *catalogue) searchItems(ctx context.Context, now choice) []foundItem {
 	}
 	var found []foundItem
 	for i := int32(0); int(i) < c.meta.Items && len(found) < shownMatches && ctx.Err() == nil; i++ {
+		if c.data.Retired(i) {
+			continue
+		}
 		id := c.itemID(i)
 		text := strings.ToLower(c.itemText(i) + " " + id)
 		if !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) }) {

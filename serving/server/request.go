@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
 // Request asks for recommendations for one user. It needs a known user, or actions.
@@ -18,7 +19,8 @@ type Request struct {
 	// User is the id of a user of the data set, whose past is read from there.
 	User string `json:"user"`
 	// Actions follow the past from the data set. The server does not keep them. One with a time
-	// counts once, also if the data set has it already.
+	// counts once, also if the data set has it already. An empty list, unlike null, says that a
+	// new user has no action yet.
 	Actions  []Action `json:"actions"`
 	Count    int      `json:"count"`     // number of items; 0 means 10
 	SkipSeen bool     `json:"skip_seen"` // leave out the items of the user's actions
@@ -137,13 +139,13 @@ func (c *catalogue) checkRequest(r *Request) (*query, error) {
 	if q.count < 1 || q.count > MaxCount {
 		return nil, badRequest("count is %d: want 1 to %d", r.Count, MaxCount)
 	}
-	if r.User == "" && len(r.Actions) == 0 {
-		return nil, badRequest("no user and no actions: want at least one of the two")
+	if r.User == "" && r.Actions == nil {
+		return nil, badRequest("no user and no actions: want at least one of the two; a first visitor has an empty list of actions")
 	}
 	if r.User != "" {
 		if u, found := c.findUserNumber(r.User); found {
 			q.user, q.history = int32(u), c.readUser(u)
-		} else if len(r.Actions) == 0 {
+		} else if r.Actions == nil {
 			return nil, refuse(http.StatusNotFound, "user %q is not in the data set, and the request has no actions",
 				r.User)
 		}
@@ -160,6 +162,7 @@ func (c *catalogue) checkRequest(r *Request) (*query, error) {
 	if err := c.keepInterests(q, r.Interests); err != nil {
 		return nil, err
 	}
+	q.allowed = slices.DeleteFunc(q.allowed, c.data.Retired)
 	q.hidden = c.findItems(q, r.Blocked)
 	if q.newOnly = r.SkipSeen; q.newOnly {
 		q.hidden = append(q.hidden, q.history.Item...)
@@ -231,7 +234,7 @@ func (c *catalogue) findSurface(q *query, surface string) (err error) {
 	if c.surfaces == nil {
 		return badRequest("surface is %q: want none, because the data set has no ranking requests", surface)
 	}
-	q.surface, err = findWord("surface", surface, c.surfaces)
+	q.surface, err = findWord("surface", spelling.FindName(surface, c.surfaces), c.surfaces)
 	return err
 }
 
@@ -239,7 +242,7 @@ func (c *catalogue) findSurface(q *query, surface string) (err error) {
 func (c *catalogue) findItems(q *query, ids []string) []int32 {
 	found := make([]int32, 0, len(ids))
 	for _, id := range ids {
-		if i, ok := c.items[id]; ok {
+		if i, ok := c.findItem(id); ok {
 			found = append(found, i)
 		} else {
 			q.unknown = append(q.unknown, id)
@@ -259,7 +262,7 @@ func (c *catalogue) addActions(q *query, actions []Action) error {
 		if err != nil {
 			return fmt.Errorf("actions[%d]: %w", k, err)
 		}
-		item, known := c.items[a.Item]
+		item, known := c.findItem(a.Item)
 		if !known {
 			q.unknown = append(q.unknown, a.Item)
 			continue
@@ -313,9 +316,9 @@ func listEvents(h *dataset.Sequence, sent []Action) map[event]bool {
 
 // checkAction checks an action, and returns the numbers of its type and its surface.
 func (c *catalogue) checkAction(a *Action) (action, surface int32, err error) {
-	action, err = findWord("action", a.Action, c.meta.Types)
+	action, err = findWord("action", spelling.FindType(a.Action, c.meta.Types, c.meta.Positive), c.meta.Types)
 	if err == nil && len(c.meta.Surfaces) > 0 {
-		surface, err = findWord("surface", a.Surface, c.meta.Surfaces)
+		surface, err = findWord("surface", spelling.FindName(a.Surface, c.meta.Surfaces), c.meta.Surfaces)
 	}
 	switch latest := max(c.asOfMS, time.Now().UnixMilli()) + dayMS; {
 	case err != nil:

@@ -63,6 +63,7 @@ func (r *retriever) embedItems(ctx context.Context, c *catalogue, server *Option
 			c.itemID(int32(i/dim)), r.items[i])
 	}
 	o := scoring.SearchOptions{Device: server.Device, Embeddings: r.items, Dim: dim, Catalogue: r.known, Index: server.Index, Learned: r.Learned}
+	o.Only = func(item int32) bool { return !c.data.Retired(item) }
 	if t := r.Terms; t != nil {
 		o.IndexTrend = max(t.Trend, t.ForNewItems().Trend)
 	}
@@ -100,7 +101,7 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 		case q.allowed != nil:
 			found[k] = w.selectItems(q, w.listItems(q, user, q.allowed))
 		case len(q.history.Item) == 0: // the embedding of such a user is 0
-			found[k] = w.selectItems(q, w.listItems(q, user, w.byPopularity[:min(w.countFound(q)+len(q.hidden), w.meta.Items)]))
+			found[k] = w.selectItems(q, w.listItems(q, user, w.byPopularity[:min(w.countFound(q)+len(q.hidden), len(w.byPopularity))]))
 		default:
 			queries, searched = append(queries, w.makeQuery(q, user, w.retriever.lists)), append(searched, k)
 		}
