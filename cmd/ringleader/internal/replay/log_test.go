@@ -7,11 +7,15 @@ import (
 	"path/filepath"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestItemsRetireOnTheirDay(t *testing.T) {
 	slowtest.Mark(t)
