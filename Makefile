@@ -102,7 +102,7 @@ test-numpy: deps ## the part of test that tests the Python code without PyTorch 
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q
 
 # .ci/suites lists the parts, and the nightly workflow also has the others.
-OTHER_SUITES := test-versions test-libraries test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
+OTHER_SUITES := test-versions test-libraries test-onnx test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
 
 .PHONY: test-all
 test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
@@ -152,6 +152,13 @@ test-arguments: build ## compare ringleader run with torchrun for each argument 
 .PHONY: test-libraries
 test-libraries: build ## the same for sentence-transformers, RecTools, TRL and PEFT; downloads them and all-MiniLM-L6-v2 once
 	@python=$$(scripts/trainer-python.sh libraries) && HF_HOME=$(CACHE)/models $(binary) $$python -m pytest -qs program/python/judged/test_libraries.py
+
+ONNX := onnx==1.24.0 onnx-ir==1.2.0 onnxscript==0.7.2 onnxruntime==1.32.0 protobuf==7.37.1 flatbuffers==26.12.11
+
+.PHONY: test-onnx
+test-onnx: build ## export the PyTorch module to ONNX, and run it in ONNX Runtime; downloads both once
+	@python=$$(scripts/program-python.sh $(ONNX)) && \
+		PYTHONPATH=$(CURDIR)/python $$python -m pytest -q python/tests/test_pinnerformer.py -k onnx
 
 .PHONY: test-client
 test-client: build ## the part of test-all that tests the Python API on a cluster, the example notebook and the PyTorch module

@@ -104,6 +104,52 @@ def test_every_tensor_trains_and_can_be_imported(data: Path) -> None:
     compare(model.eval(), histories, embed("tuned", data / "first", "cut"))
 
 
+class BothTowers(torch.nn.Module):
+    def __init__(self, model: PinnerFormer) -> None:
+        super().__init__()
+        self.model = model
+
+    def forward(self, batch: dict[str, torch.Tensor]) -> tuple[torch.Tensor, ...]:
+        items = self.model.embed_items(batch["item"][:, 0])
+        return self.model(batch), self.model.embed_users(batch), items
+
+
+@pytest.mark.parametrize("runtime", ["torch", "onnx"])
+def test_an_exported_graph_takes_any_batch(data: Path, runtime: str) -> None:
+    if runtime == "onnx":
+        onnxruntime = pytest.importorskip("onnxruntime", reason="make test-onnx installs it")
+    train(data, {"item_ids": True}).export_pinnerformer("out", data / "grown")
+    towers = BothTowers(PinnerFormer.load("out")).eval()
+    histories = list(Histories("out"))
+    example = collate(histories[:3])
+    users = torch.export.Dim("users")
+    actions = torch.export.Dim("actions", max=towers.model.window)
+    shapes = {name: (users, actions)[: x.ndim] for name, x in example.items()}
+    program = torch.export.export(towers, (example,), dynamic_shapes=(shapes,))
+    if runtime == "onnx":
+        torch.onnx.export(program, f="towers.onnx", input_names=list(example))
+        session = onnxruntime.InferenceSession("towers.onnx")
+    for some in histories, histories[:1], list(Histories("out", length=1)):
+        batch = collate(some)
+        if runtime == "onnx":
+            outputs = session.run(None, {name: x.numpy() for name, x in batch.items()})
+            got = tuple(torch.from_numpy(x) for x in outputs)
+        else:
+            got = program.module()(batch)
+        torch.testing.assert_close(got, towers(batch), atol=1e-5, rtol=0)
+
+
+def test_the_module_knows_retired_items(data: Path) -> None:
+    Path("ids.txt").write_text("i3")
+    call(f"data add {data}/first --retire-items ids.txt --out retired")
+    train(data, {}).export_pinnerformer("out", "retired")
+    model = PinnerFormer.load("out")
+    row = model.item_ids.index("i3")
+    assert model.retired_items == [row]
+    table = parquet.read_table(embed("run", "retired") / "retired.parquet")
+    assert table.to_pylist() == [{"item": "i3", "row": row}]
+
+
 def test_refusals_name_their_option(data: Path) -> None:
     train(data, {}, precision="bfloat16").export_pinnerformer("out", data / "first")
     with pytest.raises(ValueError, match=r"what\.precision bfloat16"):

@@ -20,12 +20,16 @@ ABSOLUTE = [HOUR * hours for hours in (0.25, 0.5, 0.75, 1, 2, 4, 8, 16, 24, 168,
 RELATIVE = [(28 * DAY) ** (k / 31) for k in range(32)]
 PERIODS = {"absolute_time": ABSOLUTE, "relative_time": RELATIVE, "gap_time": RELATIVE}
 
+# Older versions of PyTorch do not tell exporting from compiling.
+_is_exporting = getattr(torch.compiler, "is_exporting", torch.compiler.is_compiling)
+
 
 class PinnerFormer(nn.Module):
     """Embeds users and items. Its `state_dict` has exactly the tensors of a checkpoint's model.
 
     Attributes:
         item_ids: the id of each item in the imported log.
+        retired_items: the indices of the items that must not be recommended.
         actions, surfaces: the name of each action type and surface, by its index.
         window: the most actions of a user that the model reads.
     """
@@ -42,6 +46,7 @@ class PinnerFormer(nn.Module):
         width, dropped = sizes["width"], sizes["drop_features"]
         self.window: int = sizes["window"]
         self.item_ids: list[str] = []
+        self.retired_items: list[int] = config.get("retired_items", [])
         self.actions: list[str] = config["actions"]
         self.surfaces: list[str] = config["surfaces"]
         self.reads_items = not dropped["item"]
@@ -101,7 +106,8 @@ class PinnerFormer(nn.Module):
         The vectors at the padding have no meaning.
         """
         length, actions = batch["length"], batch["time_ms"].shape[1]
-        if length.min() < 1 or length.max() > self.window:
+        # An exported graph cannot branch on the values of a tensor.
+        if not _is_exporting() and (length.min() < 1 or length.max() > self.window):
             raise ValueError(
                 f"the histories have {length.min()} to {length.max()} actions; "
                 f"want 1 to {self.window} (what.model.window)"
@@ -114,7 +120,10 @@ class PinnerFormer(nn.Module):
 
     def embed_users(self, batch: Mapping[str, Tensor]) -> Tensor:
         """Returns the vector after each user's newest action: [users, dim]."""
-        return torch.take_along_dim(self(batch), batch["length"][:, None, None] - 1, 1)[:, 0]
+        vectors: Tensor = self(batch)
+        # torch.take_along_dim would fix the sizes of the batch in an exported graph.
+        newest = (batch["length"] - 1)[:, None, None].expand(-1, 1, vectors.shape[2])
+        return vectors.gather(1, newest)[:, 0]
 
     def embed_items(self, items: Tensor | None = None) -> Tensor:
         """Returns a unit vector for each index in `items`, by default for the whole catalogue."""
