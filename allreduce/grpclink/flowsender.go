@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
 )
@@ -42,6 +40,7 @@ type flowSender struct {
 	// The goroutine that sends owns the other fields.
 	adapts    bool // the peer takes unequal pieces
 	shares    shares
+	backlogs  backlogs
 	measured  time.Time // when the shares were last adapted
 	calm      int       // large frames since the first flow had a backlog
 	patience  int       // the value of calm from which on the network needs no pieces
@@ -66,6 +65,7 @@ func (s *flowSender) send(ctx context.Context, f *allreduce.Frame) error {
 	flows := s.openFlows()
 	count := max(s.countPieces(flows, f.Payload.Len()), s.unfinished)
 	if count < 2 {
+		s.shares.recordFrame(f.Payload.Len(), 1)
 		return flows[0].send(ctx, f)
 	}
 	payload := joinBuffers(f.Payload)
@@ -116,7 +116,9 @@ func (s *flowSender) countPieces(flows []*bulkSender, bytes int) int {
 	if s.openFlow == nil || bytes < 2*minPiece {
 		return 1
 	}
-	if s.calm++; s.shares.isSlow(0) || hasBacklog(flows[0].raw) {
+	s.calm++
+	networkIsSlow := s.backlogs.probeSocket(flows[0].raw)
+	if networkIsSlow || s.shares.isSlow(0) {
 		if whole := s.calm - s.patience; whole > calmFrames {
 			s.patience = calmFrames
 		} else if whole > 0 && len(flows) > 1 {
@@ -136,21 +138,6 @@ func (s *flowSender) countPieces(flows []*bulkSender, bytes int) int {
 	default:
 	}
 	return min(len(flows), bytes/smallest)
-}
-
-// hasBacklog reports whether a socket has bytes that the network has not taken yet. It is true for
-// a connection that does not tell.
-func hasBacklog(c net.Conn) bool {
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
-		return true
-	}
-	unsent := 0
-	if socket, err := tcp.SyscallConn(); err == nil {
-		// These calls fail only if the socket is closed, which the next write reports.
-		_ = socket.Control(func(fd uintptr) { unsent, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD) })
-	}
-	return unsent > 0
 }
 
 // addFlow returns false if the sender is closed.

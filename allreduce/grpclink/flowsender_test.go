@@ -11,7 +11,7 @@ import (
 // TestPieceSizes: small pieces are only for a network that is slower than the sender.
 func TestPieceSizes(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	idle, backlogged := new(net.TCPConn), new(tape) // see hasBacklog
+	idle, backlogged := new(net.TCPConn), new(tape) // see probeSocket
 	for _, c := range []struct {
 		socket             net.Conn
 		cores, kib, pieces int

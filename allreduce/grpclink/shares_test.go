@@ -41,6 +41,39 @@ func TestSharesFollowTheRates(t *testing.T) {
 	}
 }
 
+// TestIdleFlowsAreNotFast: flows of one rate keep equal shares, however few of them carry the
+// frames. A flow that really is slow is still found.
+func TestIdleFlowsAreNotFast(t *testing.T) {
+	payload := make([]byte, 512<<10)
+	for _, c := range []struct {
+		counts   []int // of the pieces of successive frames
+		slowdown int   // of the first flow
+	}{
+		{[]int{2}, 1},
+		{[]int{4}, 1},
+		{[]int{2, 2, 4, 8}, 1},
+		{[]int{1, 1, 1, 8}, 1},
+		{[]int{4}, 10},
+		{[]int{4, 8}, 10},
+	} {
+		s := newShares()
+		busy := make([]time.Duration, maxFlows)
+		for _, count := range slices.Repeat(c.counts, 2000) {
+			for i, piece := range s.cut(payload, count) {
+				took := 10 * len(piece)
+				if i == 0 {
+					took *= c.slowdown
+				}
+				busy[i] += time.Duration(took)
+			}
+			s.adapt(busy)
+		}
+		if s.isSlow(0) != (c.slowdown > 1) || slices.Min(s.weights[1:]) < 1 {
+			t.Errorf("%+v: the weights are %.2f", c, s.weights)
+		}
+	}
+}
+
 // TestEqualShares pins the pieces that a receiver of version 0.7 computes for itself.
 func TestEqualShares(t *testing.T) {
 	s, payload := newShares(), make([]byte, allreduce.MaxPayload)

@@ -44,6 +44,10 @@ class Sum(NamedTuple):
     def count_mib(self) -> int:
         return 16 if self.limits.card else 32
 
+    def count_rounds(self) -> int:
+        """A link adapts to its flows every 100 ms, so a fast one needs many sums to settle."""
+        return 7 if self.limits.card else 30
+
 
 SUMS = [
     Sum("all-reduce, 1 Gbit/s", Limits(1000)),
@@ -52,7 +56,6 @@ SUMS = [
     Sum("all-reduce, 500 Mbit/s, flows capped at 100", Limits(500, 100)),
     Sum("all-reduce, 500 Mbit/s, 2 x 4 workers", Limits(500), each=4),
 ]
-ROUNDS = 7
 
 
 def read_report(command: list[str]) -> Any:
@@ -80,8 +83,8 @@ def measure_sum(case: Sum, sides: list[Side], laps: int) -> list[str]:
     peers = [[*gloo, f"--gloo-flows={n}"] for n in wire.list_gloo_flows(case.limits)]
     with machines.make(2, case.limits) as names:
         places = sorted(names * case.each)
-        sizes = [f"--workers={len(places)}", f"--mib={case.count_mib()}", f"--rounds={ROUNDS}"]
-        sizes += ["--namespaces", ",".join(places)]
+        sizes = [f"--workers={len(places)}", f"--mib={case.count_mib()}"]
+        sizes += [f"--rounds={case.count_rounds()}", "--namespaces", ",".join(places)]
 
         def take_turns(rivals: list[list[str]], turns: int) -> list[float]:
             key = "cpu_s" if case.cores else "median_s"
