@@ -23,6 +23,17 @@ def seed_torch(torch: Any, seed: int) -> None:
         torch.cuda.manual_seed(seed)
 
 
+# The objects that these libraries create on import stay alive, so collecting garbage meanwhile
+# only costs time.
+LARGE_LIBRARIES = {
+    "datasets",
+    "jax",
+    "lightning",
+    "pytorch_lightning",
+    "torch",
+    "torchvision",
+    "transformers",
+}
 LIBRARIES = {"numpy": seed_numpy, "torch": seed_torch}
 
 
@@ -77,8 +88,8 @@ def seed_imports(seed: int) -> Iterator[None]:
 
     def import_and_seed(name: str, *args: Any, **keywords: Any) -> Any:
         missing = [library for library in unseeded if library not in sys.modules]
-        # The objects that PyTorch makes stay. Collections would add a sixth to its import.
-        pauses = name.partition(".")[0] == "torch" and name not in sys.modules and gc.isenabled()
+        is_large = name.partition(".")[0] in LARGE_LIBRARIES
+        pauses = is_large and name not in sys.modules and gc.isenabled()
         try:
             if pauses:
                 gc.disable()
