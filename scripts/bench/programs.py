@@ -16,6 +16,7 @@ import contextlib
 import datetime
 import importlib.metadata
 import json
+import math
 import pathlib
 import signal
 import subprocess
@@ -62,6 +63,11 @@ RACES = {
 HEAD = """\
 | program | workers | shards | step, ms | relative to one batch | relative to the same batches | first step, s | PyTorch's | GB | PyTorch's |
 |---|---|---|---|---|---|---|---|---|---|"""
+SUMMARY_HEAD = """\
+Geometric means over the programs:
+
+| workers | shards | relative to one batch | relative to the same batches |
+|---|---|---|---|"""
 
 
 def prepare_folder(stack: contextlib.ExitStack, race: Race) -> pathlib.Path:
@@ -140,6 +146,21 @@ def run_race(ringleader: str, name: str, workers: int, device: str) -> list[str]
     return rows
 
 
+def summarize_rows(rows: list[str]) -> str:
+    """Returns a table of the geometric means over the programs, for both baselines."""
+    speeds: dict[tuple[int, int], list[tuple[float, float]]] = {}
+    for row in "\n".join(rows).splitlines():
+        _, workers, shards, _, one_batch, same_batches, *_ = row.strip("|").split("|")
+        setting = (int(workers), int(shards))
+        speeds.setdefault(setting, []).append((float(one_batch), float(same_batches)))
+    lines = [SUMMARY_HEAD]
+    for setting, pairs in sorted(speeds.items()):
+        means = (math.prod(column) ** (1 / len(column)) for column in zip(*pairs, strict=True))
+        cells = [*map(str, setting), *(f"{mean:.2f}" for mean in means)]
+        lines.append(f"| {' | '.join(cells)} |")
+    return "\n".join(lines)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--ringleader", default=str(ROOT / "bin" / "ringleader"))
@@ -154,6 +175,8 @@ def main() -> None:
         name, workers = entry.split(":")
         rows.append("\n".join(run_race(ringleader, name, int(workers), device)))
         print(rows[-1], flush=True)
+    rows.append("\n" + summarize_rows(rows[1:]))
+    print(rows[-1])
     if not options.only and not options.gpus:
         torch = importlib.metadata.version("torch")
         measured = f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {torch}."
