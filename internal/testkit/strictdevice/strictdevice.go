@@ -25,7 +25,7 @@ type Device struct {
 }
 
 // Open returns a device, and skips the test without PyTorch. The first call on a machine compiles
-// the device, which takes half a minute.
+// the device, which takes about a minute.
 func Open(t *testing.T) *Device {
 	t.Helper()
 	d := &Device{Python: pythontest.Torch(t), counts: filepath.Join(t.TempDir(), "counts.tsv"), plan: filepath.Join(t.TempDir(), "plan")}

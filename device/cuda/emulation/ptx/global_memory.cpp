@@ -20,6 +20,13 @@ void GlobalMemory::find_allocation(uint64_t address, unsigned size, Access acces
 }
 
 void GlobalMemory::count_sector(uint64_t address, Access access) {
-  sectors[access].insert(address / sector_bytes);
+  uint64_t sector = address / sector_bytes;
+  Sectors &seen = sectors[access];
+  if (sector == seen.last) return;
+  seen.last = sector;
+  uint64_t &mask = seen.masks[sector / 64];
+  uint64_t bit = uint64_t{1} << sector % 64;
+  if (!(mask & bit)) seen.count++;
+  mask |= bit;
 }
 } // namespace emulation::ptx

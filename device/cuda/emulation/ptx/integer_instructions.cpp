@@ -70,6 +70,11 @@ void add_bit_fields(InstructionSet &set) {
     uint32_t mask = (length < 32 ? (1u << length) - 1 : ~0u) << position;
     return (into & ~mask) | (field << position & mask);
   });
+  set.add_lanewise("bfi.b64", [](uint64_t field, uint64_t into, uint8_t position, uint8_t length) {
+    if (position >= 64) return into;
+    uint64_t mask = (length < 64 ? (uint64_t{1} << length) - 1 : ~uint64_t{0}) << position;
+    return (into & ~mask) | (field << position & mask);
+  });
   set.add_lanewise("bfind.shiftamt.u32", [](uint32_t a) { return a ? std::countl_zero(a) : -1; });
   set.add_lanewise("brev.b32", [](uint32_t a) {
     uint32_t reversed = 0;

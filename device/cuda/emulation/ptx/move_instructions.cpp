@@ -53,6 +53,13 @@ int64_t to_int64(double x) {
   if (!(x > -0x1p63)) return INT64_MIN;
   return x >= 0x1p63 ? INT64_MAX : static_cast<int64_t>(std::nearbyint(x));
 }
+
+// to_int32 saturates, and turns NaN into 0.
+int32_t to_int32(float x) {
+  if (x != x) return 0;
+  if (x <= -0x1p31f) return INT32_MIN;
+  return x >= 0x1p31f ? INT32_MAX : static_cast<int32_t>(std::nearbyint(x));
+}
 } // namespace
 
 void add_move_instructions(InstructionSet &set) {
@@ -67,6 +74,7 @@ void add_move_instructions(InstructionSet &set) {
   set.add_lanewise("cvt.f64.f32", [](float a) { return static_cast<double>(a); });
   set.add_lanewise("cvt.rn.f32.f64", [](double a) { return static_cast<float>(a); });
   set.add_lanewise("cvt.rni.s64.f64", [](double a) { return to_int64(a); });
+  set.add_lanewise("cvt.rni.s32.f32", [](float a) { return to_int32(a); });
   set.add_lanewise("cvt.rn.bf16.f32", [](float a) { return to_bfloat16(a); });
   set.add_lanewise("cvt.rn.bf16x2.f32",
                    [](float a, float b) { return to_bfloat16(a) << 16 | to_bfloat16(b); });

@@ -1,5 +1,6 @@
 // The library of the strict device, and its functions for strictdevice.py. It is one unit of
 // compilation, because most of the compiler's time goes into the headers of PyTorch.
+#include "launches.h"
 #include "operators.h"
 
 using strict::Driver;
@@ -25,6 +26,17 @@ void fail_kernel(const char* text) { Driver::get().fail(text); }
 void hang_kernel() { Driver::get().hang(); }
 void set_counter(strict::Counter counter) { Driver::get().setCounter(counter); }
 void pin_memory(const void* address, size_t bytes) { Driver::get().pin(address, bytes); }
+
+const char* read_failure() { return Driver::get().readFailure(); }
+
+bool find_storage(uintptr_t address, uintptr_t* begin, size_t* bytes) {
+  return strict::DeviceMemory::get()->findStorage(address, begin, bytes);
+}
+
+void count_launch(const char* kernel, int64_t touched) {
+  Driver::get().count("launches", 1, kernel);
+  Driver::get().count("touched", touched, kernel);
+}
 
 void unpin_memory(const void* address) {
   Driver::get().finishDownloads();

@@ -42,6 +42,13 @@ class Driver {
     if (is_failure_known_) raise(failure_);
   }
 
+  // Returns the text that check would raise, or null.
+  const char* readFailure() {
+    if (!start()) return "initialization error";
+    std::lock_guard lock(mutex_);
+    return is_failure_known_ ? failure_.c_str() : nullptr;
+  }
+
   // Makes the host wait for the device. Only now does it see results and failures.
   void wait(const char* op) {
     count("waits", 1, op);

@@ -22,7 +22,20 @@ struct DeviceMemory final : c10::Allocator {
     constexpr uintptr_t kBeyondAddressSpace = uintptr_t{1} << 62;
     auto address = reinterpret_cast<uintptr_t>(host.data());
     auto* shown = reinterpret_cast<void*>(address ? address | kBeyondAddressSpace : 0);
-    return {shown, new c10::Storage(host), release, kDevice};
+    auto* owned = new c10::Storage(host);
+    std::lock_guard lock(get()->mutex_);
+    get()->live_[owned] = {reinterpret_cast<uintptr_t>(shown), host.nbytes()};
+    return {shown, owned, release, kDevice};
+  }
+
+  // Finds the storage that contains an address of the device, to check a kernel's accesses.
+  bool findStorage(uintptr_t address, uintptr_t* begin, size_t* bytes) {
+    std::lock_guard lock(mutex_);
+    for (const auto& [_, range] : live_) {
+      std::tie(*begin, *bytes) = range;
+      if (address - *begin < *bytes) return true;
+    }
+    return false;
   }
 
   static const c10::Storage& reveal(const c10::Storage& device) {
@@ -39,7 +52,16 @@ struct DeviceMemory final : c10::Allocator {
   }
 
  private:
-  static void release(void* host) { delete static_cast<c10::Storage*>(host); }
+  static void release(void* host) {
+    {
+      std::lock_guard lock(get()->mutex_);
+      get()->live_.erase(host);
+    }
+    delete static_cast<c10::Storage*>(host);
+  }
+
+  std::mutex mutex_;
+  std::unordered_map<void*, std::pair<uintptr_t, size_t>> live_;  // each storage's address and size
 };
 
 // Twins pairs the tensors and storages of one call of an operator.

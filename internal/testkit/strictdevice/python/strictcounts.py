@@ -14,6 +14,7 @@ LOOP = ("torch.optim.", "torch.autograd.")
 
 # These only pass on what their caller wants.
 LIBRARIES = {"torch", "strictdevice", *sys.stdlib_module_names}
+LAUNCHER = "ringleader_lane.torch.fused"
 
 
 def find_cause(frame: FrameType | None) -> tuple[str, str]:
@@ -22,7 +23,8 @@ def find_cause(frame: FrameType | None) -> tuple[str, str]:
         module, function = frame.f_globals.get("__name__", ""), frame.f_code.co_name
         package = module.partition(".")[0]
         is_mode = function in ("__torch_function__", "__torch_dispatch__")
-        if f"{module}.".startswith(LOOP) or not (package in LIBRARIES or is_mode):
+        passes_on = package in LIBRARIES or module == LAUNCHER or is_mode
+        if f"{module}.".startswith(LOOP) or not passes_on:
             owner = "ringleader" if package == "ringleader_lane" else "program"
             return owner, f"{module}.{function}"
         frame = frame.f_back
@@ -41,10 +43,13 @@ class Counts:
     def mark(self, label: str) -> None:
         self.label = label
 
+    def is_on(self) -> bool:
+        return self.path is not None and self.label != "off"
+
     def add_line(self, what: bytes, amount: int, operator: bytes) -> None:
         if what == b"waits":
             self.on_wait()
-        if self.path is None or self.label == "off":
+        if self.path is None or not self.is_on():
             return
         owner, function = find_cause(sys._getframe().f_back)
         fields = self.label, owner, what.decode(), str(amount), function, operator.decode()

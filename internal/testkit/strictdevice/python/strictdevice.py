@@ -11,6 +11,8 @@ from typing import Any
 import strictcounts
 
 library = ctypes.CDLL(str(Path(__file__).with_name("libstrictdevice.so")))
+# Once it is loaded, the dynamic loader gives it to anyone who asks for libcuda.so.1.
+driver = ctypes.CDLL(str(Path(__file__).with_name("libcuda.so.1")))
 
 
 def fail(text: str) -> None:
@@ -115,7 +117,13 @@ def install(torch: Any) -> None:
     allow_deep_copies(torch)
 
     counts = strictcounts.Counts(os.environ.get("STRICT_DEVICE_COUNTS"))
-    cuda.nvtx.mark = counts.mark
+
+    def mark(label: str) -> None:
+        counts.mark(label)
+        driver.set_counting(counts.is_on())
+
+    mark("")
+    cuda.nvtx.mark = mark
     if plan := os.environ.get("STRICT_DEVICE_PLAN"):
         counts.on_wait = lambda: follow_plan(Path(plan))
     if counts.path or plan:
