@@ -118,10 +118,11 @@ test-tools: ## install what several parts of test-all need: two Pythons, MinIO a
 
 .PHONY: test-python
 test-python: deps ## the part of test-all that tests the Python code with PyTorch and JAX
-	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q --ignore program/python/tests/test_strict.py $(if $(RESULTS),--junitxml $(RESULTS)/python.xml) && \
+	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q $(STRICT:%=--ignore %) $(if $(RESULTS),--junitxml $(RESULTS)/python.xml) && \
 		PYTHONPATH=$$(scripts/strict-device.sh "$$RINGLEADER_TORCH") CUDA_VISIBLE_DEVICES=0 \
-		"$$RINGLEADER_TORCH" -m pytest -q program/python/tests/test_strict.py $(DIFFERENTIAL) $(if $(RESULTS),--junitxml $(RESULTS)/strict.xml)
+		"$$RINGLEADER_TORCH" -m pytest -q $(STRICT) $(DIFFERENTIAL) $(if $(RESULTS),--junitxml $(RESULTS)/strict.xml)
 
+STRICT       := program/python/tests/test_strict.py program/python/tests/test_fused.py
 DIFFERENTIAL := program/python/tests/test_differential.py
 
 .PHONY: test-draws
@@ -406,7 +407,8 @@ test-cublaslt: deps ## check the declarations of cuBLASLt against versions 12 an
 tools: $(TOOLS)/.stamp ## install the development tools (buf, apidiff, govulncheck, staticcheck, generators)
 
 .PHONY: generate
-generate: tools ## generate the code in proto/
+generate: tools ## generate the code in proto/, and the PTX of programs' fused kernels
+	scripts/fused-ptx.sh
 	PATH="$(TOOLS):$$PATH" buf generate
 
 .PHONY: notices

@@ -123,6 +123,7 @@ type report struct {
 		RecoveryS *float64 `json:"recovery_s"`
 	} `json:"faults"`
 	Deaths []string `json:"deaths"`
+	Notes  []string `json:"notes"`
 	Error  string   `json:"error"`
 }
 

@@ -50,14 +50,8 @@ func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
 	if got, least := w.Program["launches"], int64(2*3*2*strictBlocks); got < least {
 		t.Errorf("the program has %d launches, want at least %d", got, least)
 	}
-	// The mean gradient needs the same operators for any model of up to 16 million parameters.
-	const mean = "ringleader_lane.torch.mean."
-	ofMean := w.ByFunction[mean+"take_mean"]["launches"] + w.ByFunction[mean+"sum_squares"]["launches"]
-	if w.Ringleader["launches"] -= ofMean; ofMean == 0 || ofMean > 32 {
-		t.Errorf("the mean gradient takes %d launches, want 1 to 32", ofMean)
-	}
 	// Lower these bounds when the step becomes cheaper.
-	for kind, most := range (strictdevice.Counts{"launches": 67, "waits": 19}) {
+	for kind, most := range (strictdevice.Counts{"launches": 52, "waits": 19}) {
 		if got := w.Ringleader[kind]; got == 0 || got > most {
 			t.Errorf("Ringleader adds %d %s to a step, want 1 to %d", got, kind, most)
 		}

@@ -85,7 +85,7 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 		members.Go(func() {
 			defer group.Close(nil)
 			for errs[r] == nil && tr.StateStep() < end {
-				work.KeepHashes = tr.StateStep()%3 == 2
+				work.KeepHashes = tr.StateStep()%3 == 2 && !tr.skipsVerifying
 				var result engine.Result
 				if result, errs[r] = tr.validateAndStep(t, group, work); errs[r] == nil && tr.onStep != nil {
 					tr.onStep(group, result)

@@ -18,6 +18,7 @@ import (
 
 //go:embed python/*.py python/ringleader_lane/*.py python/ringleader_lane/step/words*
 //go:embed python/ringleader_lane/*/*.py python/ringleader_lane/*/*/*.py
+//go:embed python/ringleader_lane/torch/fused.ptx
 var pythonFiles embed.FS
 
 // pythonArchive returns the folder python as a zip file, which interpreters run.
@@ -49,6 +50,12 @@ func startPython(o *Options) (*pyproc.Process, error) {
 	in.Access.Variables = append(o.What.Program.Env.Entries(), o.Secrets.Entries()...)
 	if o.Job != "" {
 		in.Access.Variables = append(in.Access.Variables, "RINGLEADER_JOB_ID="+o.Job)
+	}
+	// The other variables of Ringleader are withheld, because they may be secrets.
+	for _, entry := range o.Environment {
+		if strings.HasPrefix(entry, "RINGLEADER_FUSED_KERNELS=") {
+			in.Access.Variables = append(in.Access.Variables, entry)
+		}
 	}
 	if d := o.Debug; d != nil {
 		in.Terminal = &pyproc.Terminal{Input: d.Input, Output: d.Output}

@@ -87,6 +87,8 @@ func TestTrafficOfAStep(t *testing.T) {
 			}
 			g := newGang(t, s.openOnGPU(t, o), 2)
 			g[0].onePass, g[1].onePass = true, true
+			// The count runs from one loss to the next, so the following step must be ordinary too.
+			g[0].skipsVerifying, g[1].skipsVerifying = true, true
 			counts, host := map[string]int64{}, g[0].host
 			g[0].onStep = func(group *allreduce.Group, _ engine.Result) {
 				added, _ := group.OnePass() // of the other member; as many are this member's own
@@ -110,7 +112,8 @@ func TestTrafficOfAStep(t *testing.T) {
 			}
 			for name, bytes := range counts {
 				got, want := float64(bytes)/size, published[way][name]
-				// Builds of PyTorch with an exact square root touch less.
+				t.Logf("%s: %.2f gradients", name, got)
+				// A process that falls back from the fused kernels touches several times as much.
 				if got > 1.02*want+.05 || name != "touched" && math.Abs(got-want) > .05 {
 					t.Errorf("%s: %.2f gradients, but the record has %g", name, got, want)
 				}

@@ -68,8 +68,9 @@ type trainer struct {
 	onSend func(*allreduce.Frame) // may be nil
 	host   *meteredDevice
 	// In a gang: whether it sums in one pass, and a function that follows each step, or nil.
-	onePass bool
-	onStep  func(*allreduce.Group, engine.Result)
+	onePass        bool
+	skipsVerifying bool // a gang otherwise verifies every third step
+	onStep         func(*allreduce.Group, engine.Result)
 }
 
 // newTrainer returns a trainer without a state.

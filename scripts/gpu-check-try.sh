@@ -37,7 +37,7 @@ check good 0 devices=3 --all
 want pass '' device conformance repeat train step loss
 want pass 'through a kill with 3 workers on 3' job
 want pass 'ms on 1, .* ms on 3' timing
-want skip 'needs PyTorch' torch programs race
+want skip 'needs PyTorch' torch fused programs race
 grep -q '^| Ringleader | 1.00 | 1.00 |' good/figures.* || die "no figures: $(cat good/figures.*)"
 [[ $(tail -n 1 good.out) == *'skipped: torch'* ]] || die "the last line hides a skipped stage: $(cat good.out)"
 

@@ -118,6 +118,7 @@ check "buf lint" buf lint
 check "buf breaking" buf breaking --against $released/protocols.binpb.gz
 check "Go packages for other modules" compatible_packages
 check "generated code" generated
+check "generated PTX" scripts/fused-ptx.sh --check
 check "third-party notices" current_notices
 check "hardened program" hardened bin/ringleader
 check "hardened program, cuda" hardened bin/ringleader-cuda

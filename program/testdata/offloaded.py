@@ -57,13 +57,13 @@ def plant_fault(plan, step):
     faults = {
         "sum": (uploads.Uploads, "finish", lambda self: flip(self.words)),
         "download": (gradient.TorchKernel, "send", spoil),
-        "mean": (mean, "sum_squares", lambda padded: flip(padded[:50])),
+        "mean": (mean, "average_with_kernel", lambda *arguments: flip(arguments[-1][:50])),
         "memory": (gradient, "take_mean", lack_memory),
         "moment": (gradient.TorchGradient, "hand_over", lambda _: flip(find(vectors).vectors[1])),
         "update": (vectors, "update", lambda self, *_: flip(self.parameters)),
         "save": (vectors, "save", lambda _, on_host: flip(on_host[2])),
-        "failure": (vectors, "follow_adam", lambda *_: strictdevice.fail("ECC error")),
-        "death": (vectors, "follow_adam", lambda *_: os.abort()),
+        "failure": (vectors, "launch_update", lambda *_: strictdevice.fail("ECC error")),
+        "death": (vectors, "launch_update", lambda *_: os.abort()),
     }
     for name, fault in faults.items():
         try:

@@ -22,7 +22,10 @@ NEAR_HOP, FAR_HOP, NCCL_HOP = 15e-6, 40e-6, 10e-6
 SEAL, OPEN, READ, PIECE = 1.1e-9, 0.65e-9, 0.13e-9, 36e-6
 
 GPUS_PER_MACHINE = CORES_PER_GPU = 8
-PARTS = 6  # in which a backward pass hands over its gradient
+# A backward pass hands over its gradient in parts: see DeviceSender in the package of programs.
+FEWEST_PARTS, MOST_PARTS, FINE_PART = 6, 24, 4 << 24  # the last in bytes
+# The seconds of each part of a program: in Python, as parts.py measures, and assumed for CUDA's calls.
+PART_IN_PYTHON, PART_IN_CUDA = 0.6e-3, 0.2e-3
 MIB = 1 << 20
 
 
@@ -37,10 +40,14 @@ class Job:
         """Returns the seconds of a step in a plain loop."""
         return shards * self.kernels + FUSED_UPDATE * self.size / GPU_MEMORY
 
+    def count_parts(self) -> int:
+        return min(max(int(self.size // FINE_PART), FEWEST_PARTS), MOST_PARTS)
+
     def count_exposed(self, all_reduce: float, lag: int = 0) -> float:
         """Returns how long an all-reduce outlasts the backward pass. Parts leave lag parts late."""
-        part = self.kernels * 2 / 3 / PARTS
-        return max(n * all_reduce / PARTS - max(n - 1 - lag, 0) * part for n in range(1, PARTS + 1))
+        parts = self.count_parts()
+        part = self.kernels * 2 / 3 / parts
+        return max(n * all_reduce / parts - max(n - 1 - lag, 0) * part for n in range(1, parts + 1))
 
 
 def split_gang(gpus: int) -> tuple[int, int]:
@@ -83,7 +90,9 @@ def time_step(job: Job, gpus: int, shards: int = 1, sent: float = 1) -> tuple[fl
         pace = max(local / HOST_MEMORY, READ / CORES_PER_GPU)
         waits += job.size * ((counts["mean"] + counts["update"]) * pace + counts["up"] / PCIE)
     elif is_program:  # uploads begin in gradient hooks, so those of the last three parts are late
-        waits = max(waits, 3 / PARTS * job.size / PCIE)
+        waits = max(waits, 3 / job.count_parts() * job.size / PCIE)
+    if is_program:
+        waits += job.count_parts() * (PART_IN_PYTHON + PART_IN_CUDA)
     far = FAR_HOP + 2 * PIECE
     exponents = 2 * (local - 1) * NEAR_HOP + 2 * (machines - 1) * far
     trailer = 2 * (gpus - machines) * NEAR_HOP + 2 * (machines - 1) * far
@@ -135,7 +144,7 @@ def describe_counts() -> str:
     totals = (sum(way[name] for name in TRAFFIC) + 1 / GPUS_PER_MACHINE for way in ways)
     rows.append(["**host memory in all**, with an eighth of the machine's sum"])
     rows[-1] += [f"**{total:.1f}**" for total in totals]
-    rows.append(["GPU memory, by Ringleader's operators", *(f"{way['touched']:g}" for way in ways)])
+    rows.append(["GPU memory, by Ringleader's kernels", *(f"{way['touched']:g}" for way in ways)])
     return format_table(
         ["", "`how.update: host`", "`how.update: device`", "custom optimizer"], rows
     )

@@ -18,6 +18,7 @@ torch = pytest.importorskip("torch")
 from draws import compare_draw, draw_config  # noqa: E402
 
 from ringleader_lane.torch import lookups  # noqa: E402
+from ringleader_lane.torch.fused import Fused  # noqa: E402
 
 DEVICE = "cuda" if torch.cuda.is_available() else "cpu"
 FIRST, DRAWS = int(os.environ.get("FIRST_DRAW", "0")), int(os.environ.get("DRAWS", "48"))
@@ -28,6 +29,7 @@ pytestmark = pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("seed", range(FIRST, FIRST + DRAWS))
 def test_sum_is_that_of_plain_autograd(seed: int) -> None:
     compare_draw(seed, DEVICE)
+    assert bool(Fused.kernels) == (DEVICE == "cuda")
 
 
 def list_seeds(**wanted: Any) -> list[int]:

@@ -29,6 +29,7 @@ from ringleader_lane.torch.bulk import (  # noqa: E402
     list_finite,
     transfer_tensors,
 )
+from ringleader_lane.torch.fused import Fused, Kernels, read_ptx  # noqa: E402
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
 from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
 from ringleader_lane.torch.tensors import flat_bytes, hash_tensors  # noqa: E402
@@ -38,6 +39,12 @@ pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the
 
 GPU, F = torch.device("cuda"), torch.nn.functional
 checkpoint = pytest.importorskip("torch.utils.checkpoint").checkpoint
+
+
+@pytest.fixture(params=["operators", "kernels"])
+def both_ways(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    kernels = Kernels(read_ptx()) if request.param == "kernels" else None
+    monkeypatch.setattr(Fused, "kernels", kernels)
 
 
 def hash_as_released(data: Any) -> int:
@@ -51,6 +58,7 @@ def hash_as_released(data: Any) -> int:
     return (total + 2**63) % 2**64 - 2**63
 
 
+@pytest.mark.usefixtures("both_ways")
 def test_hashes_are_those_of_the_release(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(devicehash, "GROUP", 5)
     torch.manual_seed(0)
@@ -137,6 +145,7 @@ ORDERS = {
 @pytest.mark.parametrize("empty", [True, False])
 @pytest.mark.parametrize("count", [1, 3])
 @pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.usefixtures("both_ways")
 def test_words_that_leave_early_are_complete(
     monkeypatch: pytest.MonkeyPatch, count: int, empty: bool, order: str
 ) -> None:
@@ -159,6 +168,7 @@ def test_words_that_leave_early_are_complete(
 
 
 @pytest.mark.parametrize("element", [5, 3000, 7000, 12000])
+@pytest.mark.usefixtures("both_ways")
 def test_a_nan_in_any_piece_is_named(monkeypatch: pytest.MonkeyPatch, element: int) -> None:
     lane = Layers(monkeypatch)
     shards = lane.draw_shards(2)

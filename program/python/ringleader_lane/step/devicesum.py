@@ -46,7 +46,7 @@ class DeviceSum:
         self.limit = 2.0**self.fraction - 0.5
         self.target = words.array if words.request["empty"] else room
         self.outgrown: list[tuple[Any, Any]] = []  # numbers and elements of blocks
-        self.is_sent = numpy.zeros(len(self.scales), bool)  # by block
+        self.sent: list[Range] = []  # runs of blocks that were sent early, ascending
         self.unsent = [slice(0, len(self.scales))]  # the other blocks, in runs
         self.flying: list[slice] = []  # runs that were sent early, and not yet received
         self.complete: list[Range] = []  # all that send_early has got
@@ -84,20 +84,33 @@ class DeviceSum:
             borders = ((b.start * BLOCK, min(b.stop * BLOCK, self.words.size)) for b in arrived)
             tell([(lo, hi - lo) for lo, hi in borders])
         self.complete = sorted(self.complete + ranges)
-        is_open, size = numpy.zeros_like(self.is_sent), self.words.sum.bucket // BLOCK
-        for at, n in list_gaps(self.complete, 0, self.words.size):
-            is_open[at // BLOCK : -(-(at + n) // BLOCK)] = True
-        waits = numpy.logical_or.reduceat(is_open, range(0, len(is_open), size))  # by bucket
-        for blocks in list_runs(~(is_open | self.is_sent)):
-            # Each run costs launches, so one that completes no bucket waits for its neighbours.
-            if not waits[blocks.start // size : -(-blocks.stop // size)].all():
-                self.flying.append(blocks)
-                self.is_sent[blocks] = True
-        self.unsent = list_runs(~self.is_sent)
+        self.flying = self.list_ready()
+        self.sent = sorted(self.sent + [(b.start, b.stop - b.start) for b in self.flying])
+        self.unsent = self.list_other_blocks(self.sent)
         for blocks in self.flying:
             self.kernel.add(blocks)
         if self.flying:
             self.kernel.send(self.flying, self.target)
+
+    def list_ready(self) -> list[slice]:
+        """Returns the runs of complete blocks that should be sent now.
+
+        This happens for every piece, so it works on ranges: a large model has millions of blocks.
+        """
+        size = self.words.sum.bucket // BLOCK
+        incomplete: list[Range] = []  # runs of blocks
+        waits = numpy.zeros(-(-len(self.scales) // size), bool)  # by bucket
+        for at, n in list_gaps(self.complete, 0, self.words.size):
+            first = at // BLOCK
+            end = -(-(at + n) // BLOCK)
+            incomplete.append((first, end - first))
+            waits[first // size : -(-end // size)] = True
+        runs = self.list_other_blocks(sorted(incomplete + self.sent))
+        # Each run costs launches, so one that completes no bucket waits for its neighbours.
+        return [b for b in runs if not waits[b.start // size : -(-b.stop // size)].all()]
+
+    def list_other_blocks(self, runs: list[Range]) -> list[slice]:
+        return [slice(at, at + n) for at, n in list_gaps(runs, 0, len(self.scales))]
 
     def receive_early(self) -> None:
         runs, self.flying = self.flying, []

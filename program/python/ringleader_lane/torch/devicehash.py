@@ -16,6 +16,7 @@ import torch
 
 from ..core.memory import KEYS, ROW
 from .bulk import CPU, transfer_tensors
+from .fused import WARP, Fused
 
 ROW_BYTES = 8 * ROW
 GROUP = 1 << 14  # rows that are hashed at a time. They need twice their memory.
@@ -29,6 +30,7 @@ class Plan(NamedTuple):
     rows: torch.Tensor  # by row: its weight
     tails: torch.Tensor  # by byte of a tail: its weight
     ends: torch.Tensor  # of each tensor's tail, then of its rows, then of the total, in all terms
+    owners: torch.Tensor  # by row: the number of its tensor
 
 
 def weigh(first: int, count: int) -> Any:
@@ -47,6 +49,7 @@ def make_plan(sizes: tuple[tuple[int, int], ...], device: torch.device) -> Plan:
         numpy.concatenate([weigh(tail + ROW, count) for count, tail in sizes]),
         numpy.concatenate([weigh(0, tail) for tail in tails]),
         numpy.cumsum([0, *tails, *rows, rows.sum()]),
+        numpy.arange(len(rows)).repeat(rows),
     )
     return Plan(*transfer_tensors([torch.from_numpy(a) for a in arrays], device))
 
@@ -71,19 +74,42 @@ def hash_with_total(
     ]
     plan = make_plan(tuple(sizes), memories[0].device)
     tails = [m[rows * ROW_BYTES :] for m, (rows, _) in zip(memories, sizes, strict=True)]
-    terms, at = [plan.ends[:1], torch.cat(tails) * plan.tails], 0
+    terms = [plan.ends[:1], torch.cat(tails) * plan.tails]
+    counts = [rows for rows, _ in sizes]
+    # A subclass of Tensor may have no memory of its own, so only operators can read it.
+    if Fused.kernels and all(type(m) is torch.Tensor for m in memories):
+        addresses = numpy.array([m.data_ptr() for m in memories], numpy.int64)
+        bases = addresses - numpy.cumsum([0, *counts[:-1]]) * ROW_BYTES  # outlives the wait below
+        uploaded = torch.from_numpy(bases).to(plan.rows.device, non_blocking=True)
+        count = sum(counts)
+        outputs = plan.rows.new_empty(2, count).unbind()
+        inputs = (uploaded, plan.owners, plan.columns, plan.kinds, plan.rows)
+        Fused.kernels.launch("weigh_rows", count * WARP, *outputs, *inputs, count)
+        terms += outputs
+    else:
+        terms += weigh_groups(group_rows(memories, counts), plan, wants_total)
+    ends = plan.ends if wants_total else plan.ends[:-1]
+    sums = numpy.diff(torch.cat(terms).cumsum(0).index_select(0, ends).to(CPU).numpy())
+    hashes: list[int] = sums[: 2 * len(sizes)].reshape(2, -1).sum(0).tolist()
+    return hashes, int(sums[-1]) if wants_total else 0
+
+
+def weigh_groups(
+    groups: list[list[torch.Tensor]], plan: Plan, wants_total: bool
+) -> list[torch.Tensor]:
+    """Returns the weighted sums of all rows, followed by their plain sums if those are wanted."""
+    terms = []
     totals = []
-    for group in group_rows(memories, [rows for rows, _ in sizes]):
+    at = 0
+    for group in groups:
         words = group[0] if len(group) == 1 else torch.cat(group)
-        places, at = slice(at, at + len(words)), at + len(words)
+        places = slice(at, at + len(words))
+        at = places.stop
         weights = plan.columns.index_select(0, plan.kinds[places]).add_(plan.rows[places, None])
         terms.append(weights.mul_(words).sum(1))
         if wants_total:
             totals.append(words.sum(1))
-    ends = plan.ends if wants_total else plan.ends[:-1]
-    sums = numpy.diff(torch.cat(terms + totals).cumsum(0).index_select(0, ends).to(CPU).numpy())
-    hashes: list[int] = sums[: 2 * len(sizes)].reshape(2, -1).sum(0).tolist()
-    return hashes, int(sums[-1]) if wants_total else 0
+    return terms + totals
 
 
 def group_rows(memories: Sequence[torch.Tensor], counts: list[int]) -> list[list[torch.Tensor]]:

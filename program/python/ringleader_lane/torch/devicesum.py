@@ -12,6 +12,7 @@ import torch
 
 from ..step.words import BLOCK
 from .bulk import CPU, transfer_tensors
+from .fused import WARP, Fused
 from .tensors import wrap_memory
 
 CHUNK = 1 << 16  # blocks that are converted at a time, so that temporary tensors stay small
@@ -62,6 +63,9 @@ class TorchKernel:
         # The bits of each block's largest magnitude so far. They have its order, and NaN is larger.
         self.peak = self.sums.new_empty(len(self.blocks))
         self.left = torch.empty_like(self.peak, dtype=torch.bool)
+        self.fused = Fused.kernels
+        if self.fused:  # add_shard also writes the total of each block
+            self.totals = torch.empty_like(self.peak, dtype=torch.int64)
         self.report = wrap_memory(mmap.mmap(-1, 3 * self.peak.nbytes), torch.int32)
         pins[2].hold(self.report)
         self.stream = open_stream(self.device)
@@ -74,6 +78,8 @@ class TorchKernel:
         self.scales, self.limit = torch.from_numpy(scales).to(self.device), limit
         self.sums.zero_()
         self.peak.zero_()
+        if self.fused:
+            self.totals.zero_()
         self.home = torch.cuda.current_stream() if self.stream else None
         self.producers.clear()
 
@@ -92,6 +98,12 @@ class TorchKernel:
             yield
 
     def add(self, blocks: slice) -> None:
+        if self.fused:
+            count = blocks.stop - blocks.start
+            tensors = (self.sums, self.blocks, self.scales, self.peak, self.left, self.totals)
+            parts = (t[blocks] for t in tensors)
+            self.fused.launch("add_shard", count * WARP, *parts, count, self.limit)
+            return
         for lo in range(blocks.start, blocks.stop, CHUNK):
             at = slice(lo, min(lo + CHUNK, blocks.stop))
             values, scales = self.blocks[at], self.scales[at]
@@ -127,6 +139,9 @@ class TorchKernel:
 
     def total_blocks(self, blocks: slice) -> Iterator[torch.Tensor]:
         """Yields the exact total of each block as two int32, which saves the worker a pass."""
+        if self.fused:
+            yield self.totals[blocks].view(torch.int32)
+            return
         for part in self.sums[blocks].split(CHUNK // 2):  # PyTorch first widens all its words
             yield part.sum(1, dtype=torch.int64).view(torch.int32)
 

@@ -7,6 +7,7 @@ tensors on the GPU, because PyTorch divides by a Python number by multiplying wi
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -15,13 +16,20 @@ import torch
 
 from ..core.offloadmessages import UpdateVectorsRequest
 from .bulk import CPU
+from .fused import Fused, Kernels
 from .mean import hash_vectors, make_padded, upload_numbers
 
 CHUNK = 1 << 24  # elements that are updated at a time, so that the scratch tensor stays small
 
+# The scalar parameters of the kernels update_adam and update_momentum, in order.
+ADAM_SCALARS = ("scale", "keep1", "take1", "keep2", "take2", "correction1", "correction2", "eps")
+MOMENTUM_SCALARS = ("scale", "keep1", "take1", "direction_gradient", "direction_moment")
+PER_THREAD = 8  # elements that a thread of these kernels updates
+
 InPlace = Callable[[torch.Tensor], torch.Tensor]
 
 
+@functools.cache
 def check_arithmetic(device: torch.device) -> InPlace:
     """Compares the device's operators with NumPy's on numbers of all sizes, subnormal ones too.
 
@@ -65,6 +73,7 @@ class Vectors:
         self.vectors = [t[:size].copy_(v) for t, v in zip(self.padded, on_host, strict=True)]
         self.parameters = self.vectors[0]
         self.scratch = self.parameters.new_empty(min(size, CHUNK))
+        self.uploading: list[Any] = []  # arrays that the GPU may read until the next wait
 
     def save(self, on_host: Sequence[torch.Tensor]) -> None:
         for target, vector in zip(on_host, self.vectors, strict=True):
@@ -74,10 +83,13 @@ class Vectors:
         return hash_vectors(self.padded)
 
     def update(self, request: UpdateVectorsRequest, gradient: torch.Tensor) -> None:
-        """Applies the mean gradient, and overwrites it."""
+        """Applies the mean gradient, and may overwrite it. Wait for the GPU before the next call."""
         if statistics := request["attached"][0]:
             values = upload_numbers(statistics, "float32", self.device)
             self.parameters[: len(values)].copy_(values)
+        if Fused.kernels:
+            self.launch_update(Fused.kernels, request, gradient)
+            return
         scalars = {name: float(value) for name, value in request["scalars"].items()}
         for lo in range(0, len(gradient), CHUNK):
             g, p, *moments = (t[lo : lo + CHUNK] for t in (gradient, *self.vectors))
@@ -93,6 +105,33 @@ class Vectors:
                 g.sign_()
             g.add_(runs.multiply(scratch.copy_(p), "decay"))
             p.sub_(runs.multiply(g, "lr"))
+
+    def launch_update(
+        self, kernels: Kernels, request: UpdateVectorsRequest, gradient: torch.Tensor
+    ) -> None:
+        """Does the work of the operators in one pass, with one launch for all runs."""
+        if request["rule"] == "adam":
+            kernel = "update_adam"
+            by_run = ["lr", "decay"]
+            scalars = [float(request["scalars"][name]) for name in ADAM_SCALARS]
+        else:
+            kernel = "update_momentum"
+            by_run = ["lr", "decay", "l2"]
+            scalars = [float(request["scalars"][name]) for name in MOMENTUM_SCALARS]
+            scalars.append(request["rule"] == "lion")
+        ends = numpy.array(request["ends"], numpy.int64).clip(max=len(gradient))
+        table = numpy.array([request["by_run"][name] for name in by_run], numpy.float32)
+        self.uploading = [ends, table]
+        kernels.launch(
+            kernel,
+            -(-len(gradient) // PER_THREAD),
+            *self.vectors,
+            gradient,
+            upload_numbers(ends, "int64", self.device),
+            len(ends),
+            *upload_numbers(table, "float32", self.device).view(table.shape),
+            *scalars,
+        )
 
     def follow_adam(
         self, scalars: dict[str, float], g: torch.Tensor, m: torch.Tensor, v: torch.Tensor

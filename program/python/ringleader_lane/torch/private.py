@@ -1,4 +1,4 @@
-"""The private names of PyTorch that the trainers use."""
+"""The private names of PyTorch that the trainers and the fused kernels use."""
 
 from __future__ import annotations
 
@@ -14,6 +14,11 @@ from ..core.patching import replace_attributes
 tree_leaves, tree_map_only = _pytree.tree_leaves, _pytree.tree_map_only
 is_casting = torch._C._is_any_autocast_enabled
 OF_SCHEDULER = ("_last_lr", "last_epoch")  # the attributes that tell its progress
+
+
+def get_stream_handle(ordinal: int) -> int:
+    """Returns the driver's handle of this thread's current stream on a GPU."""
+    return torch._C._cuda_getCurrentRawStream(ordinal)
 
 
 def count_hooks(layer: torch.nn.Module) -> list[int]:

@@ -14,10 +14,14 @@ from ..step.devicesum import DeviceSum
 from ..step.words import Range, Words
 from .bypass import Bypass
 from .devicesum import TorchKernel
+from .fused import Fused
 from .tensors import Tensors
 
 HOST_PIECES = 64  # at most; each costs a message
 PIECES, MIN_PIECE = 6, 1 << 20  # on a GPU, where each costs launches; elements
+# With the fused kernels, a large model has more pieces. A piece of FINE_PIECE elements hides more
+# of the all-reduce than it costs in Python: see docs/records/scaling.md.
+MOST_PIECES, FINE_PIECE = 24, 1 << 24
 
 
 class SentGradient(Protocol):
@@ -96,7 +100,10 @@ class HostSender(PieceSender):
 
 class DeviceSender(PieceSender):
     def count_least(self) -> int:
-        return max(MIN_PIECE, self.size // PIECES)
+        pieces = PIECES
+        if Fused.kernels:
+            pieces = min(max(self.size // FINE_PIECE, PIECES), MOST_PIECES)
+        return max(MIN_PIECE, self.size // pieces)
 
     def mark(self, name: str) -> object:
         return self.gradient.views[name]._version
