@@ -92,6 +92,11 @@ HALF_A_WARP = (r"(mov\.u32\s+%r\d+), 16;", r"\1, 8;")
 FAULTS = [
     ("add_shard", "2147483647", "2147483646"),  # the peak loses its last bit
     ("add_shard", r"setp\.geu\.f32", "setp.ge.f32"),  # NaN fits
+    (
+        "add_shard",
+        r"cvt\.rni\.s32\.f32\s+(%r\d+), (%f\d+);",
+        r"add.rn.f32 \2, \2, 0f3A000000; \g<0>",
+    ),  # ties round up
     ("add_shard", *HALF_A_WARP),
     ("take_mean", *LOST_ADDITION),
     ("take_mean", r"add\.rn\.f64", "max.f64"),

@@ -28,8 +28,8 @@ FRACTION = 21  # bits; few enough that most values are rounded
 BUCKET = 5 * BLOCK  # so that buckets end within the elements of a thread block
 TABLE = (TILE_ROWS + 1) * ROW  # elements that fill a whole and a partial tile of sum_table
 
-# A kernel that faults ends its process. All forks of the loader share this byte, which tells the
-# next process not to try again.
+# A kernel that faults ends its process. This byte tells the next process not to try again. The
+# loader imports this module, so all of its forks share the byte.
 has_faulted = mmap.mmap(-1, 1)
 
 
@@ -117,7 +117,7 @@ class Trial:
     def add_shards(self) -> object:
         gradient = torch.empty_like(self.floats[0])
         adder = TorchKernel(gradient, (Pin(CPU), Pin(CPU), Pin(CPU)))
-        scales = numpy.ldexp(1.0, FRACTION - self.exponents).astype(numpy.float32)
+        scales = numpy.ldexp(1.0, FRACTION - self.exponents.astype(int)).astype(numpy.float32)
         adder.begin(scales, 2.0**FRACTION - 0.5)
         for shard in self.floats[:2]:
             gradient.copy_(shard)

@@ -28,7 +28,6 @@ from .fork.growth import find_grown
 from .fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from .fork.optimizers import Carrier, Source
 from .fork.tables import describe_tables
-from .fusedcheck import start_kernels
 from .gradient import lay_out_dense
 from .intervals import note_missing_interval
 from .notes import Accumulation
@@ -63,7 +62,7 @@ class TorchKeeper(Keeper):
             os.ftruncate(memory, max(recipe.place_slots()[1], mmap.PAGESIZE))
             recipe.map_slots(map_memory(memory, writable=True))
         recipe.move_network()
-        start_kernels(self.device, recipe.functions.tell_note)
+        recipe.start_fused_kernels()
         self.tensors = list_tensors(self.network)[0]
         self.tables = set(recipe.declared)  # hashes and the dense gradient leave them out
         self.rows: Tensors = {}  # the gradients of the tables, for the next update

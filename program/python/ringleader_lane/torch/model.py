@@ -20,6 +20,7 @@ from ..step.spans import Spans
 from .batches import select_batch
 from .bulk import CPU
 from .export import outline_state_dict
+from .fusedcheck import start_kernels
 from .gradient import TorchGradient
 from .moving import MoveStrays, compute_on, move_batch
 from .notes import note_outsiders, note_views
@@ -151,6 +152,10 @@ class TorchModel:
             )
         if self.device != CPU:
             move_module(self.network, self.device)
+
+    def start_fused_kernels(self) -> None:
+        """Follows move_network in a process that trains."""
+        start_kernels(self.device, self.functions.tell_note)
 
     def advise_sparse(self) -> None:
         """Makes the next gradients add a note if one of them is sparse."""

@@ -16,7 +16,6 @@ from ..core.messages import BindRequest, ShardExtra, ShardRequest
 from ..step.spans import Spans
 from .bulk import CPU, clone_tensors, copy_tensors, transfer_tensors
 from .devicesum import READ_ONLY, Pin
-from .fusedcheck import start_kernels
 from .model import TorchModel
 from .optimizer import Vectors
 from .tensors import cut_vector, wrap_memory
@@ -93,7 +92,7 @@ class TorchProgram(TorchModel):
         self.load_statistics()
         if not request["trains"]:
             return
-        start_kernels(self.device, self.functions.tell_note)
+        self.start_fused_kernels()
         sizes = {name: t.numel() for name, t in self.state.items()}
         self.gradient.arrange(self.parameters, sizes)
         self.frozen = {n: p for n, p in self.network.named_parameters() if n not in self.parameters}
