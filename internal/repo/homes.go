@@ -32,7 +32,7 @@ var moduleHomes = map[string][]string{
 	"github.com/klauspost/compress":     {"dataset/importer"}, // gzip, zstd
 	"github.com/zeebo/xxh3":             {"allreduce/grpclink"},
 	"golang.org/x/text":                 {"dataset/importer"}, // UTF-16
-	"gonum.org/v1/gonum":                {"dataset/importer/standin", "scoring", "evaluation"},
+	"gonum.org/v1/gonum":                {"dataset/importer/standin", "scoring", "scoring/internal/cholesky", "evaluation", "internal/rowsum"},
 	"gorgonia.org/cu":                   {"device/cuda", "device/cuda/emulation/planted"},
 	"github.com/bmatcuk/doublestar/v4":  {"internal/project"},
 	"github.com/BurntSushi/toml":        {"internal/pyenv"},

@@ -22,6 +22,7 @@ var packageLevels = map[string]int{
 	"lab/chaos/internal/...":  0,
 	"lab/inject/internal/...": 0,
 	"allreduce/internal/...":  0,
+	"scoring/internal/...":    0,
 
 	"device":             1,
 	"allreduce":          1,

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"gonum.org/v1/gonum/floats"
+
+	"github.com/ringleader-dev/ringleader/internal/rowsum"
 )
 
 // dense is a row-major matrix.
@@ -83,9 +85,11 @@ func (s *sparse) multiply(d *dense) *dense {
 
 // addRows adds multiples of some rows to sum, in their order.
 func (d *dense) addRows(sum []float64, rows []int32, factors []float32) {
-	for k := d.addRowGroups(sum, rows, factors); k < len(rows); k++ {
-		floats.AddScaled(sum, float64(factors[k]), d.row(int(rows[k])))
+	adder := rowsum.Adder[float64]{Sum: sum}
+	for k, row := range rows {
+		adder.Add(float64(factors[k]), d.row(int(row)))
 	}
+	adder.Flush()
 }
 
 // gramMatrix returns the product of d's transpose and d.

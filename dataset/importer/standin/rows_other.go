@@ -1,5 +1,0 @@
-//go:build !amd64
-
-package standin
-
-func (*dense) addRowGroups([]float64, []int32, []float32) (done int) { return 0 }
