@@ -47,8 +47,14 @@ type TrafficSpan struct {
 
 // Add counts an action of a user at each time.
 func (t *Traffic) Add(user string, timesMS ...int64) {
-	for _, ms := range timesMS {
-		t.AddSlot(TrafficSlot{ms, ms, 1, user})
+	for len(timesMS) > 0 {
+		ms := timesMS[0]
+		equal := 1 // all lines of a basket have one time
+		for equal < len(timesMS) && timesMS[equal] == ms {
+			equal++
+		}
+		t.AddSlot(TrafficSlot{ms, ms, int64(equal), user})
+		timesMS = timesMS[equal:]
 	}
 }
 

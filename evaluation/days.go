@@ -72,7 +72,7 @@ func openDays(o *Options, later *dataset.Dataset, fromMS, untilMS int64, firstUs
 		m.targets = slices.DeleteFunc(m.targets, func(item int32) bool { return !d.isKnown(item) })
 	}
 	if len(p.members) > 0 {
-		if d.catalogue, err = scoring.NewCatalogue(o.Data, fromMS); err == nil {
+		if d.catalogue, err = o.catalogues.fit(o.Data, fromMS); err == nil {
 			d.trendHours = d.chooseTrendHours(d.catalogue)
 		}
 	}

@@ -67,7 +67,7 @@ func scoreMembers(
 				return err
 			}
 			defer func() { err = errors.Join(err, block.close()) }()
-			w := &workspace{p: p, count: make([]int32, p.interests)}
+			w := &workspace{p: p, count: make([]int32, p.interests), places: make([]int32, p.items)}
 			for {
 				first := int(next.Add(int64(block.members))) - block.members
 				if first >= len(p.members) {
@@ -82,6 +82,9 @@ func scoreMembers(
 				}
 				for j := range lists {
 					w.list = lists[j]
+					for place, item := range w.list.Items {
+						w.places[item] = int32(place)
+					}
 					if err := w.checkFinite(&p.members[first+j], w.list.Products); err != nil {
 						return err
 					}
@@ -99,6 +102,7 @@ type workspace struct {
 	p      *population
 	list   scoring.Shortlist // of the present member
 	copied []float64         // see copyScores
+	places []int32           // by item of list; other items have stale places
 	top    []int32
 	count  []int32 // number of top items by interest
 }
@@ -116,6 +120,11 @@ func (w *workspace) itemAt(place int32) int32 {
 func (w *workspace) placeOf(item int32) int32 {
 	if w.list.Items == nil {
 		return item
+	}
+	if int(item) < len(w.places) {
+		if place := w.places[item]; int(place) < len(w.list.Items) && w.list.Items[place] == item {
+			return place
+		}
 	}
 	place, _ := slices.BinarySearch(w.list.Items, item)
 	return int32(place)

@@ -134,7 +134,8 @@ type Options struct {
 
 	// evaluated has the actions of the evaluated users. It is Data, except with a leave-one-out
 	// split, where Data ends before the targets. All that is fitted reads Data.
-	evaluated *dataset.Dataset
+	evaluated  *dataset.Dataset
+	catalogues catalogues // of Data
 }
 
 const (
@@ -184,6 +185,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 			return nil, err
 		}
 	}
+	p.profiles = nil // each staleness has other histories
 	r.Protocol += r.describeScore(e.chosenOn)
 	if err := r.addStaleness(ctx, &o, p, e, model); err != nil {
 		return nil, err
@@ -245,6 +247,7 @@ func (o *Options) open(ctx context.Context) (err error) {
 	if err := o.setDefaults(); err != nil {
 		return err
 	}
+	o.catalogues = catalogues{}
 	if m := o.Data.Meta(); m.HasLeaveOneOut() {
 		o.evaluated, err = o.Data.OpenWithTargets(ctx)
 	}
@@ -295,7 +298,7 @@ func (o *Options) setDefaults() error {
 
 // evaluateBaselines evaluates the baselines, and compares them with the model unless model is nil.
 func evaluateBaselines(ctx context.Context, o *Options, p *population, model *ranking) (map[string]Result, error) {
-	related, err := scoring.FitRelatedFrom(o.Data, o.firstCounted(o.Data), p.meta.CutMS)
+	related, err := o.fitEASE(p.meta.CutMS)
 	if err != nil {
 		return nil, err
 	}

@@ -55,14 +55,7 @@ func (k *knn) scoreHistory(items []int32, weight []float64, s *sheet) {
 			weight[v] += k.inverse[h]
 		}
 	}
-	for v, w := range weight {
-		if w == 0 {
-			continue
-		}
-		for _, i := range k.ofUser[v] {
-			*s.scoreOf(i, 0) += w
-		}
-	}
+	k.addUsers(s, weight)
 	dst := s.scores
 	for i := range s.eachItem {
 		dst[i] *= k.inverse[i]
@@ -77,5 +70,33 @@ func (k *knn) scoreHistory(items []int32, weight []float64, s *sheet) {
 			dst[i] = 0 // rounding error of an item that shares users only with itself
 		}
 		dst[i] += k.tie[i]
+	}
+}
+
+// addUsers adds the weight of each training user to the user's items.
+func (k *knn) addUsers(s *sheet, weight []float64) {
+	additions := 0
+	for v := 0; v < len(weight) && additions <= len(s.scores); v++ {
+		if weight[v] != 0 {
+			additions += len(k.ofUser[v])
+		}
+	}
+	isDense := additions > len(s.scores)
+	if isDense {
+		s.fill()
+	}
+	scores := s.scores
+	for v, w := range weight {
+		switch {
+		case w == 0:
+		case isDense:
+			for _, i := range k.ofUser[v] {
+				scores[i] += w
+			}
+		default:
+			for _, i := range k.ofUser[v] {
+				*s.scoreOf(i, 0) += w
+			}
+		}
 	}
 }

@@ -75,6 +75,9 @@ func rankWithCountsAlone(ctx context.Context, o Options, p *population) (*rankin
 func (e *embedder) useLearned(l *scoring.Learned) {
 	e.closeSearch()
 	e.learned = l
+	if l != nil && !slices.ContainsFunc(e.items, func(x float32) bool { return x != 0 }) {
+		e.learned = l.WithTowers(scoring.TowerWeights{}) // the mix belongs to other towers
+	}
 }
 
 // MeasureLearned returns the recalls of the model that o names, with the score o.Learned.
@@ -101,4 +104,22 @@ func (d *Days) MeasureTowers(ctx context.Context, o Options) (DayRecalls, error)
 	users := make([]DayRecalls, len(d.members))
 	err := d.scoreWithTowers(ctx, o, nil, func(w *workspace, k int, scores []float64) { users[k] = d.measureUser(w, k, scores, scores) })
 	return joinUsers(users), err
+}
+
+// keepProfiles makes the population read each history only once for the learned score, although
+// four lists need it: with and without the towers, of all items and of new ones. From then on, all
+// scores must have the same counts. To bound the memory, only the first members are kept.
+func (p *population) keepProfiles() {
+	p.profiles = make([]*scoring.Profile, min(len(p.members), mostPopulation))
+}
+
+// profileOf returns the profile of member k.
+func (p *population) profileOf(k int, l *scoring.Learned, newOnly bool) *scoring.Profile {
+	if k >= len(p.profiles) {
+		return l.Profile(p.readActions(k), newOnly)
+	}
+	if p.profiles[k] == nil {
+		p.profiles[k] = l.Profile(p.readActions(k), false)
+	}
+	return l.Reweigh(p.profiles[k], newOnly)
 }

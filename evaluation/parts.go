@@ -29,6 +29,7 @@ func (e *embedder) rankModel(ctx context.Context, o *Options, p *population) (mo
 	}
 	if o.Learned != nil {
 		e.useLearned(o.Learned)
+		p.keepProfiles()
 		model, err = e.rankLearned(ctx, p, o.Threads)
 	}
 	return model, parts, err

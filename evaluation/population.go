@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 // population holds the users whose 10 best items are ranked.
@@ -20,6 +21,8 @@ type population struct {
 
 	retired        []int32 // items that no ranking has, ascending; see retireItems
 	retiredTargets int     // positives on these items that would have been targets
+
+	profiles []*scoring.Profile // of the first members; see keepProfiles
 }
 
 // beginStage names what the members are ranked for from now on.

@@ -10,10 +10,12 @@ var removed = math.Inf(-1)
 func topItems(to []int32, scores []float64, k int) []int32 {
 	to = to[:0]
 	last := removed // the k-th highest score so far
-	for i, s := range scores {
-		if s <= last {
-			continue
+	for i := 0; ; i++ {
+		i += countUpTo(scores[i:], last)
+		if i == len(scores) {
+			return to
 		}
+		s := scores[i]
 		if len(to) < k {
 			to = append(to, 0)
 		}
@@ -26,7 +28,18 @@ func topItems(to []int32, scores []float64, k int) []int32 {
 			last = scores[to[k-1]]
 		}
 	}
-	return to
+}
+
+// countUpTo returns how many of the first scores are at most a limit.
+func countUpTo(scores []float64, limit float64) int {
+	s := scores
+	for len(s) > 4 && s[0] <= limit && s[1] <= limit && s[2] <= limit && s[3] <= limit {
+		s = s[4:]
+	}
+	for len(s) > 0 && s[0] <= limit {
+		s = s[1:]
+	}
+	return len(scores) - len(s)
 }
 
 // hits computes, for one user, the probability that an item is among the k best.

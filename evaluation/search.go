@@ -84,7 +84,7 @@ func (s *shortlists) open(p *population) (blockScorer, error) {
 			own := slices.Concat(p.readActions(k).Item, p.members[k].targets)
 			queries[j] = scoring.Query{User: s.users[k*s.dim:][:s.dim], Count: s.count, Own: own, Trend: s.trend}
 			if q := &queries[j]; s.learned != nil {
-				q.Profile = s.learned.Profile(p.readActions(k), s.newOnly)
+				q.Profile = p.profileOf(k, s.learned, s.newOnly)
 				q.User = q.Profile.Widen(q.User)
 			}
 		}

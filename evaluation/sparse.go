@@ -2,6 +2,7 @@ package evaluation
 
 import (
 	"cmp"
+	"math"
 	"math/bits"
 	"slices"
 	"sort"
@@ -22,9 +23,12 @@ type sparseScores struct {
 type sheet struct {
 	scores []float64 // by item
 	marks  []uint64  // a bit for each item that has a score
+	isFull bool      // see fill
 }
 
-func newSheet(items int) *sheet { return &sheet{make([]float64, items), make([]uint64, items/64+1)} }
+func newSheet(items int) *sheet {
+	return &sheet{scores: make([]float64, items), marks: make([]uint64, items/64+1)}
+}
 
 func (s *sheet) has(item int32) bool { return s.marks[item>>6]>>(item&63)&1 != 0 }
 
@@ -35,6 +39,18 @@ func (s *sheet) scoreOf(item int32, initial float64) *float64 {
 		s.scores[item] = initial
 	}
 	return &s.scores[item]
+}
+
+// fill gives every item of an empty sheet the score 0, so that the caller can add to scores
+// directly. That pays if it makes more additions than there are items.
+func (s *sheet) fill() {
+	s.isFull = true
+	clear(s.scores)
+	last := len(s.marks) - 1
+	for i := range last {
+		s.marks[i] = math.MaxUint64
+	}
+	s.marks[last] = 1<<(len(s.scores)%64) - 1
 }
 
 // eachItem yields the items with a score, ascending.
@@ -70,7 +86,11 @@ func (b sparseScores) open(p *population) (blockScorer, error) {
 	}
 	score := func(k, _ int) ([]scoring.Shortlist, error) {
 		clear(s.marks)
+		s.isFull = false
 		write(k, s)
+		if s.isFull && len(p.retired) == 0 {
+			return []scoring.Shortlist{{Products: s.scores}}, nil
+		}
 		for _, item := range slices.Concat(p.readActions(k).Item, p.members[k].targets) {
 			s.scoreOf(item, b.common[item])
 		}

@@ -46,7 +46,7 @@ func (e *embedder) setTerms(ctx context.Context, o *Options) (err error) {
 		e.terms, err = e.chooseTerms(ctx, o)
 	}
 	if e.terms != nil && err == nil {
-		e.catalogue, err = scoring.NewCatalogue(o.Data, o.Data.Meta().CutMS)
+		e.catalogue, err = o.catalogues.fit(o.Data, o.Data.Meta().CutMS)
 		e.catalogue = e.catalogue.For(e.terms)
 	}
 	return err
@@ -97,7 +97,7 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Term
 	if v == nil {
 		return nil, nil
 	}
-	catalogue, err := scoring.NewCatalogue(o.Data, v.endMS)
+	catalogue, err := o.catalogues.fit(o.Data, v.endMS)
 	if err != nil {
 		return nil, err
 	}

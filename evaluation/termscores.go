@@ -163,18 +163,22 @@ func (g *grid) measureMember(w *workspace, k int, towers []float64, p *scoring.P
 		byTrend[place] = int32(place)
 	}
 	slices.SortFunc(byTrend, func(a, b int32) int { return cmp.Compare(trends[b], trends[a]) })
+	targets := w.placesOf(distinct)
 	lists := map[scoring.Terms]*shortlist{} // by setting without its trend
 	measure := func(settings []scoring.Terms, places []int32) (recalls []float64) {
 		for _, t := range settings {
 			trend := t.Trend
-			if t.Trend = 0; lists[t] == nil {
+			t.Trend = 0
+			list := lists[t]
+			if list == nil {
 				scores := w.copyScores(towers)
 				p.AddTerms(scores, &t)
-				lists[t] = listContenders(&shortlist{scores, trends, w.list.Twins}, byTrend, w.placesOf(distinct))
+				list = listContenders(&shortlist{scores, trends, w.list.Twins}, byTrend, targets)
+				lists[t] = list
 			}
-			scores := w.copyScores(lists[t].scores)
-			floats.AddScaled(scores, trend, lists[t].trends)
-			recalls = append(recalls, w.measurePlaces(scores, lists[t].twins, places))
+			scores := w.copyScores(list.scores)
+			floats.AddScaled(scores, trend, list.trends)
+			recalls = append(recalls, w.measurePlaces(scores, list.twins, places))
 		}
 		return recalls
 	}
@@ -193,7 +197,8 @@ type shortlist struct {
 // ten others have a higher score and at least its trend. So the shortlist has the same recall as
 // the whole catalogue, also with ties.
 func listContenders(all *shortlist, byTrend, targets []int32) *shortlist {
-	l := &shortlist{}
+	room := len(targets) + 8*recallAt
+	l := &shortlist{scores: make([]float64, 0, room), trends: make([]float64, 0, room)}
 	add := func(item int32) {
 		l.scores, l.trends = append(l.scores, all.scores[item]), append(l.trends, all.trends[item])
 		if all.twins != nil {

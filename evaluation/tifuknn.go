@@ -173,6 +173,19 @@ func (x *tifuKNN) newWriter() func(int, *sheet) {
 // addMean adds the mean of the users' vectors.
 func (x *tifuKNN) addMean(s *sheet, users []int32) {
 	weight := 1 / float64(len(users))
+	additions := 0
+	for _, u := range users {
+		additions += len(x.vectors[u])
+	}
+	if scores := s.scores; additions > len(scores) {
+		s.fill()
+		for _, u := range users {
+			for _, e := range x.vectors[u] {
+				scores[e.index] += weight * float64(e.value)
+			}
+		}
+		return
+	}
 	for _, u := range users {
 		for _, e := range x.vectors[u] {
 			*s.scoreOf(e.index, 0) += weight * float64(e.value)
@@ -182,8 +195,8 @@ func (x *tifuKNN) addMean(s *sheet, users []int32) {
 
 // mixScores mixes the neighbours' scores in a shortlist with the user's own vector.
 func (x *tifuKNN) mixScores(w *workspace, scores []float64, own sparseVector, alpha float64) {
-	for i, item := range w.list.Items {
-		scores[i] = (1-alpha)*scores[i] + x.tie[item]
+	for i := range scores {
+		scores[i] = (1-alpha)*scores[i] + x.tie[w.itemAt(int32(i))]
 	}
 	for _, e := range own {
 		scores[w.placeOf(e.index)] += alpha * float64(e.value)

@@ -1,7 +1,6 @@
 package scoring
 
 import (
-	"math"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -14,7 +13,7 @@ const scales = 8
 // The remaining features of an item. All features are log(1 + x), and ages are hours.
 const (
 	itemRepeats = scales + iota // positives of users who had the item already
-	itemOthers                  // actions that are not positive
+	itemOthers                  // core actions that are not positive; see ActionTypes
 	itemAge                     // of the first action
 	itemFeatures
 )
@@ -45,7 +44,7 @@ func ageInHours(ageMS int64) float64 { return min(float64(ageMS)/hourMS, maxAgeH
 // decayAll returns the weight of an action at each half-life.
 func decayAll(ageMS int64) (weights [scales]float64) {
 	weights[scales-1] = 1
-	w := math.Exp2(-float64(ageMS) / (4096 * hourMS))
+	w := exp2(-float64(ageMS) / (4096 * hourMS))
 	for k := scales - 2; k >= 0 && w > negligible; k-- {
 		weights[k], w = w, (w*w)*(w*w)
 	}
@@ -55,153 +54,145 @@ func decayAll(ageMS int64) (weights [scales]float64) {
 // negligible counts become 0, because arithmetic on subnormal numbers is slow.
 const negligible = 1e-12
 
-// itemCounts counts the actions of all users up to a time, which only moves forward.
-type itemCounts struct {
-	data     *dataset.Dataset
-	positive []bool
-	atMS     int64
-	sums     [][itemAge]float64
-	firstMS  []int64 // by item; never until it has an action
-	nextMS   []int64 // by user: no earlier action remains to be counted
-	lastUser []int   // by item: the last visitor whose history was found to have it
-	visitors int
-}
-
-const never = math.MaxInt64
-
-func newItemCounts(d *dataset.Dataset) *itemCounts {
-	m := d.Meta()
-	return &itemCounts{
-		data: d, positive: m.Positive, atMS: m.FirstMS, sums: make([][itemAge]float64, m.Items), lastUser: make([]int, m.Items),
-		firstMS: slices.Repeat([]int64{never}, m.Items), nextMS: slices.Repeat([]int64{math.MinInt64}, m.Users),
-	}
-}
-
-func (c *itemCounts) advance(toMS int64) {
-	decay := decayAll(max(0, toMS-c.atMS))
-	for i := range c.sums {
-		for k, w := range decay {
-			if c.sums[i][k] *= w; c.sums[i][k] < negligible {
-				c.sums[i][k] = 0
-			}
-		}
-	}
-	c.atMS = toMS
-	for u, nextMS := range c.nextMS {
-		if nextMS <= toMS {
-			q := c.data.User(u)
-			c.nextMS[u] = c.addUser(&q, nextMS)
-		}
-	}
-}
-
-// addUser counts a user's actions from a time on, and returns the time of the first one left.
-func (c *itemCounts) addUser(q *dataset.Sequence, fromMS int64) int64 {
-	c.visitors++
-	for i, item := range q.Item {
-		ms, sums := q.TimeMS[i], &c.sums[item]
-		if ms > c.atMS {
-			return ms
-		}
-		isRepeat := c.lastUser[item] == c.visitors
-		if c.lastUser[item] = c.visitors; ms < fromMS {
-			continue
-		}
-		if c.firstMS[item] = min(c.firstMS[item], ms); !c.positive[q.Action[i]] {
-			sums[itemOthers]++
-			continue
-		}
-		for k, w := range decayAll(c.atMS - ms) {
-			sums[k] += w
-		}
-		if isRepeat {
-			sums[itemRepeats]++
-		}
-	}
-	return never
-}
-
-func (c *itemCounts) isKnown(item int32) bool { return c.firstMS[item] != never }
-
-func (c *itemCounts) hasRepeats() bool {
-	return slices.ContainsFunc(c.sums, func(sums [itemAge]float64) bool { return sums[itemRepeats] > 0 })
-}
-
-func (c *itemCounts) appendFeatures(to []float32, item int32) []float32 {
-	age := float64(maxAgeHours)
-	if c.isKnown(item) {
-		age = ageInHours(c.atMS - c.firstMS[item])
-	}
-	return appendLogs(appendLogs(to, c.sums[item][:]...), age)
-}
-
 func appendLogs(to []float32, values ...float64) []float32 {
 	for _, x := range values {
-		to = append(to, float32(math.Log1p(x)))
+		to = append(to, float32(log1p(x)))
 	}
 	return to
 }
 
-// userCounts describes a user's history at a time.
+// userCounts describes a user's history at a time. total and own count only the core types.
 type userCounts struct {
-	total [userFeatures]float64
-	items []int32 // distinct, the most recent first
-	own   [][ownFeatures]float64
-	row   map[int32]int // in items and own
+	total  [userFeatures]float64
+	items  []int32 // distinct, the most recent first
+	own    [][ownFeatures]float64
+	extras []ownExtras
+	row    map[int32]int // in items, own and extras
+	marks  []mark
 }
 
-// countUser ignores the actions after atMS. A pause of an hour ends a visit.
-func countUser(q *dataset.Sequence, positive []bool, atMS int64) *userCounts {
+// ownExtras is what a user's item has beside its features.
+type ownExtras struct {
+	hasCore  bool
+	newestMS int64 // of the actions that have any effect; never if there is none
+	mark     int32 // the first of the item's list in userCounts.marks, or noMark
+}
+
+// mark describes a user's actions on one item whose types have the same slot.
+type mark struct {
+	slot     int
+	count    int
+	ageMS    int64 // of the newest one
+	isNewest bool  // the item has no later action of the user
+	next     int32 // mark of the same item, or noMark
+}
+
+const (
+	noMark       = -1
+	markFeatures = 6
+)
+
+// describe returns the features that the weights of the mark's slot multiply. The last four are the
+// decays of the newest action, with half-lives of 4, 64 and 1,024 hours, and none.
+func (m *mark) describe() [markFeatures]float32 {
+	decay := decayAll(m.ageMS)
+	features := [...]float32{float32(log1p(float64(m.count - 1))), 0, float32(decay[1]), float32(decay[3]), float32(decay[5]), 1}
+	if m.isNewest {
+		features[1] = 1
+	}
+	return features
+}
+
+// count replaces the counts with those of a history, and ignores its actions after atMS. A pause of
+// an hour ends a visit.
+func (c *userCounts) count(q *dataset.Sequence, positive []bool, types *ActionTypes, atMS int64) {
 	n := q.Past(atMS + 1)
-	c := &userCounts{row: make(map[int32]int, min(n, 512))}
+	// Clearing a map takes time for its largest size, so a robot's history must not leave it large.
+	if c.row == nil || len(c.row) > 4096 {
+		c.row = map[int32]int{}
+	}
+	clear(c.row)
+	*c = userCounts{items: c.items[:0], own: c.own[:0], extras: c.extras[:0], row: c.row, marks: c.marks[:0]}
+
 	var weights [scales]float64
+	var ignored []int32
+	laterMS := int64(never) // of the core action that was counted last
 	for i, item := range slices.Backward(q.Item[:n]) {
-		age, isLast := ageInHours(atMS-q.TimeMS[i]), i == n-1
-		if isLast {
+		ms, action := q.TimeMS[i], q.Action[i]
+		isCore := types.isCore(action, positive)
+		slot := types.slotOf(action)
+		if !isCore && slot == noSlot {
+			ignored = append(ignored, item)
+			continue
+		}
+		row := c.findRow(item)
+		extras := &c.extras[row]
+		if extras.newestMS == never {
+			extras.newestMS = ms
+		}
+		if slot != noSlot {
+			c.addMark(extras, mark{slot: slot, count: 1, ageMS: atMS - ms, isNewest: ms == extras.newestMS})
+		}
+		if !isCore {
+			continue
+		}
+
+		age := ageInHours(atMS - ms)
+		if laterMS == never {
 			c.total[userLastAge] = age
 		}
-		if isLast || q.TimeMS[i+1]-q.TimeMS[i] >= hourMS {
+		if laterMS == never || laterMS-ms >= hourMS {
 			c.total[userVisits]++
 		}
-		if isLast || q.TimeMS[i+1] != q.TimeMS[i] {
-			weights = decayAll(atMS - q.TimeMS[i])
+		if laterMS != ms {
+			weights = decayAll(atMS - ms)
 		}
-		row, found := c.row[item]
-		if !found {
-			row = len(c.items)
-			c.row[item], c.items = row, append(c.items, item)
-			c.own = append(c.own, [ownFeatures]float64{ownLastAge: age, ownVisits: c.total[userVisits] - 1})
-		}
+		laterMS = ms
+
 		own := &c.own[row]
-		if own[ownFirstAge] = age; !positive[q.Action[i]] {
+		if !extras.hasCore {
+			extras.hasCore = true
+			own[ownLastAge] = age
+			own[ownVisits] = c.total[userVisits] - 1
+			c.total[userItems]++
+		}
+		own[ownFirstAge] = age
+		if !positive[action] {
 			own[ownOthers]++
 			continue
 		}
-		for k, w := range weights {
-			own[k] += w
-			c.total[k] += w
+		for k := range weights {
+			own[k] += weights[k]
+			c.total[k] += weights[k]
 		}
 	}
-	c.total[userItems] = float64(len(c.items))
-	return c
+	for _, item := range ignored { // they are still not new to the user
+		c.findRow(item)
+	}
 }
 
-// popularDays is the half-life of a positive's weight in CountPopular.
-const popularDays = 3
+// findRow adds an item unless the counts have it.
+func (c *userCounts) findRow(item int32) int {
+	row, found := c.row[item]
+	if !found {
+		row = len(c.items)
+		c.row[item] = row
+		c.items = append(c.items, item)
+		c.own = append(c.own, [ownFeatures]float64{})
+		c.extras = append(c.extras, ownExtras{newestMS: never, mark: noMark})
+	}
+	return row
+}
 
-// CountPopular returns each item's score for a user without a history: log(1 + n), for the decayed
-// number n of its positives up to a time.
-func CountPopular(d *dataset.Dataset, atMS int64) []float64 {
-	m := d.Meta()
-	counts, nowMS := make([]float64, m.Items), min(atMS, m.LastMS)
-	for u := range m.Users {
-		q := d.User(u)
-		for i, item := range positivesOf(&q, m.Positive, 0, nowMS) {
-			counts[item] += Decay(nowMS-q.TimeMS[i], popularDays)
+// addMark counts an action. If a newer action has made a mark in its slot, only the count changes.
+func (c *userCounts) addMark(item *ownExtras, m mark) {
+	for i := item.mark; i != noMark; i = c.marks[i].next {
+		if c.marks[i].slot == m.slot {
+			c.marks[i].count++
+			return
 		}
 	}
-	for i, n := range counts {
-		counts[i] = math.Log1p(n)
-	}
-	return counts
+	m.next = item.mark
+	item.mark = int32(len(c.marks))
+	c.marks = append(c.marks, m)
 }

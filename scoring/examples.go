@@ -1,7 +1,6 @@
 package scoring
 
 import (
-	"math"
 	"math/rand/v2"
 	"slices"
 	"sort"
@@ -52,10 +51,16 @@ type groupBuilder struct {
 	random  *rand.Rand
 	rows    map[int32]int32 // by item
 	weights []float32       // of the pool
+	// memory for the two parts of an example
+	fresh, repeated []candidate
+}
+
+func (t *timeline) newGroupBuilder(random *rand.Rand) *groupBuilder {
+	return &groupBuilder{timeline: t, group: &group{}, random: random, rows: map[int32]int32{}}
 }
 
 func (t *timeline) drawGroup(users []int32, negatives int, random *rand.Rand) *group {
-	b := &groupBuilder{timeline: t, group: &group{}, random: random, rows: map[int32]int32{}}
+	b := t.newGroupBuilder(random)
 	b.drawPool(negatives)
 	for _, u := range users {
 		b.addExample(int(u))
@@ -81,20 +86,23 @@ func (b *groupBuilder) findRow(item int32) int32 {
 	if !found {
 		row = int32(len(b.itemIDs))
 		b.rows[item], b.itemIDs, b.items = row, append(b.itemIDs, item), b.counts.appendFeatures(b.items, item)
+		b.itemSlots = b.counts.appendSlotFeatures(b.itemSlots, item)
 	}
 	return row
 }
 
 func (b *groupBuilder) addExample(user int) {
 	q := b.data.User(user)
-	u, targets := countUser(&q, b.positive, b.counts.atMS), b.appendTargets(nil, &q, b.counts.atMS)
+	u := &b.user
+	u.count(&q, b.positive, b.counts.types, b.counts.atMS)
+	targets := b.appendTargets(nil, &q, b.counts.atMS)
 	related := b.relations.relate(u)
-	var fresh, own []candidate
+	fresh, own := b.fresh[:0], b.repeated[:0]
 	add := func(item int32, weight float32) {
 		c := candidate{item: b.findRow(item), own: -1, related: related.featuresOf(item), weight: weight}
 		if row, had := u.row[item]; had {
 			c.own = int32(len(b.pairs))
-			b.own, b.pairs = appendLogs(b.own, u.own[row][:]...), append(b.pairs, pair{int32(len(b.examples)), c.item})
+			b.addPair(u, row, int32(len(b.examples)), c.item)
 			own = append(own, c)
 		} else {
 			fresh = append(fresh, c)
@@ -121,6 +129,7 @@ func (b *groupBuilder) addExample(user int) {
 	}
 	b.users = appendLogs(b.users, u.total[:]...)
 	b.examples = append(b.examples, example{slices.Concat(fresh, own), len(fresh)})
+	b.fresh, b.repeated = fresh, own
 }
 
 // chancesOfOwn returns the chance of each item of a history to be a negative. Frequent and recent
@@ -128,7 +137,7 @@ func (b *groupBuilder) addExample(user int) {
 func chancesOfOwn(u *userCounts) []float64 {
 	chances, sum := make([]float64, len(u.own)), 0.0
 	for row := range u.own {
-		chances[row] = math.Log1p(u.own[row][scales-3]) + math.Log1p(u.own[row][scales-2]) + .1
+		chances[row] = log1p(u.own[row][scales-3]) + log1p(u.own[row][scales-2]) + .1
 		sum += chances[row]
 	}
 	for row := range chances {

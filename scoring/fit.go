@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sort"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"gonum.org/v1/gonum/floats"
@@ -18,7 +19,7 @@ import (
 )
 
 // FitVersion changes whenever FitNetwork or WeighTowers give other results. Caches depend on it.
-const FitVersion = 1
+const FitVersion = 2
 
 const (
 	fewestUsers            = 20      // from whom anything is learned
@@ -32,6 +33,9 @@ const (
 	warmupSteps  = 5
 	beta1, beta2 = .8, .98
 	weightDecay  = .01
+	// slotPenalty pulls the slots' weights towards 0, with the force of so many examples. Without
+	// it, Adam would take full steps on the slightest evidence about a rare type.
+	slotPenalty = 1
 )
 
 const fixedWeights = "the score falls back to fixed weights for popularity, related items and repeats"
@@ -54,11 +58,12 @@ type fit struct {
 
 func (f *fit) run(ctx context.Context, d *dataset.Dataset) (*Network, error) {
 	progress.Report(ctx, "fitting the score: counting", 0, 0)
-	t := newTimeline(d)
+	t := newTimeline(d, chooseTypes(d, findEnd(d)))
 	n, err := f.fitOrFallBack(ctx, t)
 	if err != nil {
 		return nil, fmt.Errorf("fit the score: %w", err)
 	}
+	n.Debuts = t.measureDebuts()
 	if n.LeaveOut = t.leaveOut; n.LeaveOut {
 		n.Notes = append(n.Notes, "no user returns to an item before the cut, so the score ranks the items of a user's history last")
 	}
@@ -66,11 +71,10 @@ func (f *fit) run(ctx context.Context, d *dataset.Dataset) (*Network, error) {
 }
 
 func (f *fit) fitOrFallBack(ctx context.Context, t *timeline) (*Network, error) {
-	fixed, random := newFixedNetwork(t.scale), rand.New(rand.NewPCG(1, 1))
+	fixed, random := newFixedNetwork(t.scale, t.counts.types), rand.New(rand.NewPCG(1, 1))
 	users, distinct := t.listUsers(t.data.Meta().HeldoutUsers, t.data.Users())
 	if distinct < fewestUsers {
-		fixed.Notes = []string{fmt.Sprintf("%s: %d training users have %d actions and a later positive before the cut; want %d",
-			fixedWeights, distinct, fewestActions, fewestUsers)}
+		fixed.Notes = []string{fixedWeights + ": " + t.explainShortage(distinct)}
 		return fixed, nil
 	}
 	steps := min(max(distinct/usersAStep, fewestSteps), mostSteps)
@@ -78,7 +82,7 @@ func (f *fit) fitOrFallBack(ctx context.Context, t *timeline) (*Network, error) 
 	if err != nil {
 		return nil, err
 	}
-	n := newRandomNetwork(t.scale, random)
+	n := newRandomNetwork(t.scale, t.counts.types, random)
 	n.measureFeatures(groups)
 	before := f.computeBatch(n, groups)
 	if err := f.descend(ctx, n, groups, steps); err != nil {
@@ -94,6 +98,36 @@ func (f *fit) fitOrFallBack(ctx context.Context, t *timeline) (*Network, error) 
 			float64(t.windowMS)/hourMS)}
 	}
 	return n, nil
+}
+
+// explainShortage says why only a number of training users can be examples.
+func (t *timeline) explainShortage(examples int) string {
+	var spans []int64 // of the users who have enough actions, from these to their last positive
+	for q := range usersFrom(t.data, t.data.Meta().HeldoutUsers, 1) {
+		var spanMS int64
+		for i := range positivesOf(&q, t.positive, fewestActions, t.endMS) {
+			spanMS = q.TimeMS[i] - q.TimeMS[fewestActions-1]
+		}
+		if spanMS > 0 {
+			spans = append(spans, spanMS)
+		}
+	}
+	if len(spans) < fewestUsers || len(t.moments) == 0 {
+		return fmt.Sprintf("%d training users have %d actions and a later positive before the cut; want %d",
+			len(spans), fewestActions, fewestUsers)
+	}
+
+	slices.Sort(spans)
+	medianMS := spans[len(spans)/2]
+	gapMS := t.moments[1] - t.moments[0]
+	text := fmt.Sprintf("the fit replays the log at %d moments, %.3g hours apart, and only %d training users have %d actions before "+
+		"a moment and, in the %.4g hours after it, a positive on an item that was known by then; want %d",
+		momentCount, float64(gapMS)/hourMS, examples, fewestActions, float64(t.windowMS)/hourMS, fewestUsers)
+	if medianMS < gapMS {
+		text += fmt.Sprintf(". Most users leave within %v of these actions; if they are sessions, import with a --user that lasts longer",
+			time.Duration(medianMS)*time.Millisecond)
+	}
+	return text
 }
 
 // drawGroups draws moments by their number of users, and prefers recent ones.
@@ -139,7 +173,11 @@ func (n *Network) measureFeatures(groups []*group) {
 		}
 	}
 	for _, g := range groups {
-		add(g.own, 0, ownFeatures)
+		for row, x := range g.pairs {
+			if x.hasCore {
+				add(g.own[row*ownFeatures:][:ownFeatures], 0, ownFeatures)
+			}
+		}
 		add(g.items, firstItemFeature, itemFeatures)
 		add(g.users, firstUserFeature, userFeatures)
 	}
@@ -180,6 +218,9 @@ func (f *fit) descend(ctx context.Context, n *Network, groups []*group, steps in
 	for step := 0; step < steps && ctx.Err() == nil; step++ {
 		progress.Report(ctx, "fitting the score: steps", step+1, steps)
 		f.computeBatch(n, groups[step*batchGroups%len(groups):])
+		for i := n.Types.slotLine().first; i < len(n.Params); i++ {
+			f.gradients[0][i] += slotPenalty * n.Params[i] / float64(len(groups)*groupUsers)
+		}
 		rate := f.rate * min(float64(step+1)/warmupSteps, (1+math.Cos(math.Pi*float64(step)/float64(steps)))/2)
 		unseen1, unseen2 = unseen1*beta1, unseen2*beta2
 		for i, g := range f.gradients[0] {

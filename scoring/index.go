@@ -15,7 +15,9 @@ import (
 // weighted trend as one more column. A query searches the lists whose means score highest.
 const (
 	// hotItems have the highest trends. They lie far from all means, so each query searches them.
-	hotItems     = 2048
+	hotItems = 2048
+	// hotChance makes an untouched item one of the hotItems.
+	hotChance    = 1.0 / (4 * hotItems)
 	samplesAList = 40
 	meansRounds  = 10
 	// itemsAPlace are searched at least for each item that a query wants or may remove.

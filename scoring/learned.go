@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 )
@@ -19,41 +20,70 @@ type Learned struct {
 	trends    []float32 // items x trendColumns
 	popular   []float32 // see CountPopular
 	relations *relations
+	chances   []float32 // see Debuts.listChances; nil in version 1
+	retired   []int32   // for readers of the file; a search leaves them out through its options
 }
 
 // Summary is the part of a learned score that manifests and reports show.
 type Summary struct {
 	Version int `json:"version"` // of the formula and its file
 	TowerWeights
-	AtMS     int64    `json:"at_ms"`    // of the counts
-	Positive []bool   `json:"positive"` // by action type
-	LeaveOut bool     `json:"leave_out_history"`
-	Notes    []string `json:"notes,omitempty"` // name the fallbacks
+	AtMS     int64        `json:"at_ms"`    // of the counts
+	Positive []bool       `json:"positive"` // by action type
+	LeaveOut bool         `json:"leave_out_history"`
+	Notes    []string     `json:"notes,omitempty"` // name the fallbacks
+	Types    *ActionTypes `json:"types,omitempty"` // nil in version 1
 }
 
-const learnedVersion = 1
+const learnedVersion = 2
 
 // NewLearned counts the actions of d.Whole() up to a time. The towers have no weight until
 // WithTowers gives them one.
-func NewLearned(d *dataset.Dataset, n *Network, atMS int64) (_ *Learned, err error) {
-	m, counts := d.Meta(), newItemCounts(d.Whole())
-	counts.advance(FindPresent(d, min(atMS, m.LastMS)))
+func NewLearned(d *dataset.Dataset, n *Network, atMS int64) (*Learned, error) {
+	counts := newItemCounts(d.Whole(), n.Types, n.Scale)
+	counts.advance(FindPresent(d, min(atMS, d.Meta().LastMS)))
+	l, err := describeItems(d, n, counts, atMS)
+	if err != nil {
+		return nil, err
+	}
+	l.popular = convert[float32](CountPopular(d.Whole(), counts.atMS))
+	l.retired = d.RetiredItems()
+	return l, nil
+}
+
+// describeItems returns what a score needs to rank for users with a history. The catalogue has the
+// items that have entered it up to listedMS.
+func describeItems(d *dataset.Dataset, n *Network, counts *itemCounts, listedMS int64) (_ *Learned, err error) {
+	m := d.Meta()
 	l := &Learned{
-		Summary: Summary{Version: learnedVersion, AtMS: counts.atMS, Positive: m.Positive, LeaveOut: n.LeaveOut, Notes: n.Notes},
-		network: n, features: make([]float32, 0, m.Items*itemFeatures), popular: convert[float32](CountPopular(d.Whole(), counts.atMS)),
+		Summary: Summary{Version: learnedVersion, AtMS: counts.atMS, Positive: m.Positive, LeaveOut: n.LeaveOut, Notes: n.Notes, Types: n.Types},
+		network: n, features: make([]float32, 0, m.Items*itemFeatures), chances: make([]float32, m.Items),
 	}
 	for item := range int32(m.Items) {
 		l.features = counts.appendFeatures(l.features, item)
 	}
-	l.computeTrends()
+	l.computeTrends(counts)
+	if n.Types != nil {
+		l.chances = n.Debuts.listChances(counts, listedMS)
+		l.placeUntouched()
+	}
 	l.relations, err = fitRelations(d, counts, n.Scale+1)
 	return l, err
 }
 
-func (l *Learned) computeTrends() {
+// computeTrends runs the network on all items. counts is nil for a file of version 1.
+func (l *Learned) computeTrends(counts *itemCounts) {
 	var p pass
-	for some := range slices.Chunk(l.features, itemsAtATime*itemFeatures) {
-		p.forward(l.network, &inputs{items: some})
+	var in inputs
+	for in.items = range slices.Chunk(l.features, itemsAtATime*itemFeatures) {
+		in.itemSlots = in.itemSlots[:0]
+		if counts != nil {
+			first := len(l.trends) / trendColumns
+			for row := range len(in.items) / itemFeatures {
+				in.itemSlots = counts.appendSlotFeatures(in.itemSlots, int32(first+row))
+			}
+		}
+		p.forward(l.network, &in)
 		for row := range p.trends.out.rows {
 			for k := range trendColumns {
 				l.trends = append(l.trends, float32(*p.trends.out.at(row, k)))
@@ -65,13 +95,24 @@ func (l *Learned) computeTrends() {
 // Network returns the network of the score.
 func (l *Learned) Network() *Network { return l.network }
 
+// Popular returns each item's score for a user without a history, as the score's file has it.
+func (l *Learned) Popular() []float64 { return convert[float64](l.popular) }
+
 // WithTowers returns the score for a model. It shares the counts with l.
 func (l *Learned) WithTowers(w TowerWeights) *Learned {
 	with := *l
-	if with.TowerWeights, with.Notes = w, slices.Clone(l.network.Notes); w.Users < fewestUsers {
-		with.Notes = append(with.Notes, fmt.Sprintf("the towers' weight falls back to the default of %d: %d held-out users have %d actions "+
-			"and a later positive before the cut; want %d, from a larger --holdout", defaultWeight, w.Users, fewestActions, fewestUsers))
+	with.TowerWeights = w
+	with.Notes = slices.Clone(l.network.Notes)
+	if w.Users >= fewestUsers {
+		return &with
 	}
+	note := fmt.Sprintf("the towers' weight falls back to the default of %d: %d held-out users have %d actions before a moment of the fit "+
+		"and a positive soon after it; want %d", defaultWeight, w.Users, fewestActions, fewestUsers)
+	// If the training users are too few as well, holding more of them out cannot help.
+	if !slices.ContainsFunc(with.Notes, func(text string) bool { return strings.HasPrefix(text, fixedWeights) }) {
+		note += ", from a larger --holdout"
+	}
+	with.Notes = append(with.Notes, note)
 	return &with
 }
 
@@ -84,81 +125,23 @@ func (l *Learned) trendUnit() float32 {
 
 // widenItems appends each item's trends to its embedding.
 func (l *Learned) widenItems(embeddings []float32, dim int) []float32 {
-	wide, unit := make([]float32, 0, len(embeddings)+len(l.trends)), l.trendUnit()
+	wide := make([]float32, 0, len(embeddings)+len(l.trends))
 	for item := range len(embeddings) / dim {
-		wide = append(wide, embeddings[item*dim:][:dim]...)
-		for _, trend := range l.trends[item*trendColumns:][:trendColumns] {
-			wide = append(wide, unit*trend)
-		}
+		wide = l.appendWide(wide, item, embeddings[item*dim:][:dim])
 	}
 	return wide
 }
 
-// Profile is what the learned score makes of a user's history, for one kind of list.
-type Profile struct {
-	learned *Learned
-	towers  float32
-	gates   [gateColumns]float64
-	related []float64 // by row of the relations
-	own     map[int32]float64
-}
-
-// Profile describes a user as of l.AtMS, or of the last action if that is later. newOnly asks for
-// the score of a list of new items, which ranks the history last.
-func (l *Learned) Profile(history *dataset.Sequence, newOnly bool) *Profile {
-	atMS, list, towers := l.AtMS, allItems, l.All
-	if n := len(history.TimeMS); n > 0 {
-		atMS = max(atMS, history.TimeMS[n-1])
+func (l *Learned) appendWide(to []float32, item int, embedding []float32) []float32 {
+	to = append(to, embedding...)
+	trends := [trendColumns]float32(l.trendsOf(item))
+	if l.Mix != nil && l.isUntouched(item) {
+		l.Mix.stretch(to[len(to)-len(embedding):])
+		trends[untouchedColumn] += float32(l.Mix.UntouchedLevel)
 	}
-	if newOnly {
-		list, towers = newItems, l.NewOnly
+	unit := l.trendUnit()
+	for _, trend := range trends {
+		to = append(to, unit*trend)
 	}
-	u := countUser(history, l.Positive, atMS)
-	p := &Profile{learned: l, towers: float32(towers), own: make(map[int32]float64, len(u.items))}
-	in := &inputs{users: appendLogs(nil, u.total[:]...)}
-	for row, item := range u.items {
-		if p.own[item] = -leftOut; !newOnly && !l.LeaveOut {
-			in.items = append(in.items, l.features[int(item)*itemFeatures:][:itemFeatures]...)
-			in.own, in.pairs = appendLogs(in.own, u.own[row][:]...), append(in.pairs, pair{item: int32(row)})
-		}
-	}
-	var run pass
-	run.forward(l.network, in)
-	for row, score := range run.own.out.data {
-		p.own[u.items[row]] = ownGain * score
-	}
-	p.gates, p.related = run.gatesOf(0, list), make([]float64, len(l.relations.items))
-	related := l.relations.relate(u)
-	for row, item := range l.relations.items {
-		x := related.featuresOf(item)
-		p.related[row] = p.gates[trendColumns]*float64(x[0]) + p.gates[trendColumns+1]*float64(x[1])
-	}
-	return p
-}
-
-// Widen returns the vector with which a search of the learned score multiplies its items.
-func (p *Profile) Widen(user []float32) []float32 {
-	wide := make([]float32, 0, len(user)+trendColumns)
-	for _, x := range user {
-		wide = append(wide, p.towers*x)
-	}
-	for _, gate := range p.gates[:trendColumns] {
-		wide = append(wide, float32(gate)/p.learned.trendUnit())
-	}
-	return wide
-}
-
-// Bonus returns what an item's score has beyond the product.
-func (p *Profile) Bonus(item int32) float64 {
-	if row := p.learned.relations.row[item]; row >= 0 {
-		return p.own[item] + p.related[row]
-	}
-	return p.own[item]
-}
-
-// AddBonuses turns the products of a shortlist into whole scores.
-func (p *Profile) AddBonuses(l *Shortlist) {
-	for place, item := range l.Items {
-		l.Products[place] += p.Bonus(item)
-	}
+	return to
 }

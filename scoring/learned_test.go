@@ -35,6 +35,8 @@ type shop struct {
 	days, cut, holdout float64
 	choose             func(random *rand.Rand, user, action int) int
 	edit               func(user int, q *dataset.Sequence) // may be nil
+	moreTypes          int                                 // that are not positive
+	listing            dataset.Listing
 }
 
 func newShop() shop {
@@ -54,6 +56,10 @@ func (s shop) open(t *testing.T) *dataset.Dataset {
 	meta := dataset.Meta{
 		Name: "shop", CutMS: startMS + int64(s.cut*dayMS), EvalDays: 7, Holdout: s.holdout,
 		Types: []string{"buy", "view"}, Positive: positive, Source: []string{"shop"},
+	}
+	for i := range s.moreTypes {
+		meta.Types = append(meta.Types, fmt.Sprint("x", i))
+		meta.Positive = append(slices.Clip(meta.Positive), false)
 	}
 	var users []dataset.Sequence
 	var lastMS int64
@@ -83,6 +89,7 @@ func (s shop) open(t *testing.T) *dataset.Dataset {
 		noError(t, w.User(q))
 	}
 	noError(t, w.Vectors(dataset.Vectors{Rows: s.items, Cols: 1, Data: slices.Repeat([]float32{1}, s.items)}, "ones"))
+	noError(t, w.Listing(s.listing))
 	_, err = w.Close(t.Context())
 	noError(t, err)
 	d, err := dataset.OpenAll(t.Context(), dataset.Dir(dir), t.TempDir())
@@ -116,12 +123,12 @@ func scoreAll(p *Profile, user, items []float32) (scores []float64) {
 
 func scoreByCounts(l *Learned, q dataset.Sequence) []float64 {
 	q = q.Slice(0, q.Past(l.AtMS+1))
-	return scoreAll(l.Profile(&q, false), []float32{0}, make([]float32, len(l.popular)))
+	return scoreAll(l.WithTowers(TowerWeights{}).Profile(&q, false), []float32{0}, make([]float32, len(l.popular)))
 }
 
 func TestItemFeaturesFollowTheirDefinition(t *testing.T) {
 	d := newShop().open(t)
-	c := newItemCounts(d)
+	c := newItemCounts(d, nil, 4)
 	for _, day := range []int64{10, 11, 11, 37} {
 		c.advance(startMS + day*dayMS)
 	}
@@ -130,13 +137,19 @@ func TestItemFeaturesFollowTheirDefinition(t *testing.T) {
 		q := d.User(u)
 		for i, item := range q.Item[:q.Past(c.atMS+1)] {
 			hours, isPositive := float64(c.atMS-q.TimeMS[i])/hourMS, float64(1-q.Action[i])
+			isNewest := 1.0 // of the user's actions of this type on the item
+			for later := i + 1; later < q.Past(c.atMS+1); later++ {
+				if q.Item[later] == item && q.Action[later] == q.Action[i] {
+					isNewest = 0
+				}
+			}
 			for k, halfLife := range []float64{1, 4, 16, 64, 256, 1024, 4096, math.Inf(1)} {
-				want[item][k] += isPositive * math.Pow(.5, hours/halfLife)
+				want[item][k] += isNewest * isPositive * math.Pow(.5, hours/halfLife)
 			}
 			if slices.Contains(q.Item[:i], item) {
 				want[item][itemRepeats] += isPositive
 			}
-			want[item][itemOthers] += 1 - isPositive
+			want[item][itemOthers] += isNewest * (1 - isPositive)
 			want[item][itemAge] = max(want[item][itemAge], hours)
 		}
 	}
@@ -152,19 +165,22 @@ func TestItemFeaturesFollowTheirDefinition(t *testing.T) {
 
 func TestLaterActionsChangeNoFeature(t *testing.T) {
 	whole := newShop().open(t)
-	moments := newTimeline(whole).moments
+	types := chooseTypes(whole, findEnd(whole))
+	moments := newTimeline(whole, types).moments
 	for _, moment := range []int{0, 23, 24, 40, 47} {
 		describe := func(d *dataset.Dataset) []any {
-			line := newTimeline(d)
+			line := newTimeline(d, types)
+			line.counts = newItemCounts(d, types, 4)
 			line.moments, line.scale = moments, 4
 			noError(t, line.advance(moment))
-			all := []any{line.chances}
+			all := []any{line.chances, line.counts.bySlot, Debuts{Items: 2, Share: .1}.listChances(line.counts, moments[moment])}
 			for item := range int32(d.Meta().Items) {
 				all = append(all, line.counts.appendFeatures(nil, item))
 			}
 			for user := range d.Users() {
 				q := d.User(user)
-				u := countUser(&q, positive, moments[moment])
+				u := new(userCounts)
+				u.count(&q, positive, types, moments[moment])
 				all = append(all, u, line.relations.relate(u))
 			}
 			return all
@@ -213,6 +229,13 @@ func TestFallbacks(t *testing.T) {
 		"equal times": {func(s *shop, _ *fit) {
 			s.days, s.cut, s.edit = 0, 0, func(_ int, q *dataset.Sequence) { slices.Sort(q.Item); clear(q.Action) }
 		}, "fixed weights"},
+		"sessions": {func(s *shop, _ *fit) {
+			s.edit = func(user int, q *dataset.Sequence) {
+				for i := range q.TimeMS {
+					q.TimeMS[i] = startMS + int64(user)*dayMS/2 + int64(i)*1000
+				}
+			}
+		}, "leave within 16s of these actions; if they are sessions"},
 		"no repeats": {func(s *shop, _ *fit) {
 			s.choose = func(_ *rand.Rand, user, action int) int { return (user + action) % 40 }
 		}, "history last"},
@@ -248,11 +271,11 @@ func TestStrayTimestampsDecideNoWindow(t *testing.T) {
 		}
 	}
 	d := s.open(t)
-	l, err := NewLearned(d, newFixedNetwork(4), d.Meta().LastMS)
+	l, err := NewLearned(d, newFixedNetwork(4, nil), d.Meta().LastMS)
 	noError(t, err)
 	c, err := NewCatalogue(d, d.Meta().LastMS)
 	noError(t, err)
-	if l.AtMS != clean.Meta().LastMS || slices.Max(c.Trends) < 2 || !slices.Equal(newTimeline(d).moments, newTimeline(clean).moments) {
+	if l.AtMS != clean.Meta().LastMS || slices.Max(c.Trends) < 2 || !slices.Equal(newTimeline(d, nil).moments, newTimeline(clean, nil).moments) {
 		t.Errorf("counts as of %d, trends up to %g; want those of the clean log, and its moments", l.AtMS, slices.Max(c.Trends))
 	}
 }
@@ -263,7 +286,7 @@ func TestLearnedSearchFindsTheBestItems(t *testing.T) {
 	s, random := newShop(), rand.New(rand.NewPCG(5, 6))
 	s.users, s.items, s.choose = 200, 6000, func(random *rand.Rand, _, _ int) int { return random.IntN(5000) }
 	d, items := s.open(t), drawVectors(random, s.items, dim)
-	counts, err := NewLearned(d, newRandomNetwork(4, random), d.Meta().LastMS)
+	counts, err := NewLearned(d, newRandomNetwork(4, chooseTypes(d, findEnd(d)), random), d.Meta().LastMS)
 	noError(t, err)
 	dev, err := cpu.Open(cpu.Options{})
 	noError(t, err)

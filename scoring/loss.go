@@ -2,7 +2,8 @@ package scoring
 
 import (
 	"math"
-	"slices"
+
+	"gonum.org/v1/gonum/floats"
 )
 
 // A user's loss is the mean over the targets of softplus(z - the target's score). z is the log of
@@ -20,7 +21,7 @@ func (p *pass) computeLoss(n *Network, g *group, gradient []float64) (loss float
 			}
 		}
 	}
-	p.backward(n, gradient)
+	p.backward(n, &g.inputs, gradient)
 	return loss
 }
 
@@ -45,10 +46,9 @@ func (p *pass) scoreCandidates(user, list int, candidates []candidate) []float64
 // differentiate returns a user's loss, and replaces each score by the derivative of the loss.
 func differentiate(candidates []candidate, scores []float64) (loss float64) {
 	var negatives, targets, pressure float64
-	top := slices.Max(scores)
+	top := floats.Max(scores)
 	for i := range candidates {
-		// math.Exp has other bits on processors without FMA.
-		scores[i] = math.Exp2(max(scores[i]-top, -200) * math.Log2E)
+		scores[i] = exp(max(scores[i]-top, -200))
 		negatives += float64(candidates[i].weight) * scores[i]
 		if candidates[i].isTarget() {
 			targets++

@@ -17,10 +17,22 @@ import (
 
 func TestLossAndGradientEqualPyTorchs(t *testing.T) {
 	slowtest.Mark(t)
-	python, line, random := pythontest.Torch(t), newTimeline(newShop().open(t)), rand.New(rand.NewPCG(1, 2))
+	d := newShopWithReturns().open(t)
+	python, line, random := pythontest.Torch(t), newTimeline(d, chooseTypes(d, findEnd(d))), rand.New(rand.NewPCG(1, 2))
 	users, _ := line.listUsers(0, groupUsers)
 	noError(t, line.advance(30))
-	g, n := line.drawGroup(users[30], 16, random), newRandomNetwork(line.scale, random)
+	g, n := line.drawGroup(users[30], 16, random), newRandomNetwork(line.scale, line.counts.types, random)
+	for i := range n.Params { // also those that begin at 0
+		n.Params[i] += random.NormFloat64() / 20
+	}
+	var marks [][]float64
+	for _, m := range g.marks {
+		marks = append(marks, append([]float64{float64(m.pair), float64(m.slot)}, convert[float64](m.features[:])...))
+	}
+	var hasCore []bool
+	for _, x := range g.pairs {
+		hasCore = append(hasCore, x.hasCore)
+	}
 	n.measureFeatures([]*group{g})
 	candidates := make([][][]float64, len(g.examples))
 	for user, e := range g.examples {
@@ -30,7 +42,7 @@ func TestLossAndGradientEqualPyTorchs(t *testing.T) {
 		}
 	}
 	text, err := json.Marshal(map[string]any{
-		"network": n, "candidates": candidates,
+		"network": n, "candidates": candidates, "marks": marks, "has_core": hasCore, "item_slots": convert[float64](g.itemSlots),
 		"own": convert[float64](g.own), "items": convert[float64](g.items), "users": convert[float64](g.users),
 	})
 	noError(t, err)
@@ -58,13 +70,14 @@ func TestWeightOfTheTowersIsRecovered(t *testing.T) {
 			for range 30 {
 				score, later := random.NormFloat64(), random.NormFloat64()
 				cosine := (random.NormFloat64() + later) / 5
-				x.candidates, x.scores = append(x.candidates, candidate{weight: 1}), append(x.scores, score)
-				x.terms = append(x.terms, [2]float32{float32(cosine), float32(later)})
+				x.candidates = append(x.candidates, candidate{weight: 1})
+				x.parts = append(x.parts, [partCount]float32{float32(score), float32(cosine), 0, float32(later)})
 				noisy = append(noisy, score+weight*cosine+later-math.Log(random.ExpFloat64()))
 			}
 			x.candidates[floats.MaxIdx(noisy)].weight = 0
 		}
-		if got, want := all.minimize(), min(max(weight, 0), maxWeight); math.Abs(got-want) > .4 {
+		fitted := all.minimize(all.measureLoss(defaultBlend), countsPart, personalPart, commonPart, surprisePart)
+		if got, want := fitted.at[personalPart], min(max(weight, 0), maxWeight); math.Abs(got-want) > .4 {
 			t.Errorf("true weight %g: fitted %g, want %g", weight, got, want)
 		}
 	}

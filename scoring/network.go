@@ -45,21 +45,24 @@ type Network struct {
 	Scale    int      `json:"scale"`
 	LeaveOut bool     `json:"leave_out_history"` // no user has ever returned to an item
 	Notes    []string `json:"notes"`             // name the fallbacks
+	// Version 1 has neither of these.
+	Types  *ActionTypes `json:"types,omitempty"`
+	Debuts Debuts       `json:"debuts,omitzero"`
 }
 
 // unlimited is above the logarithm of any count.
 const unlimited = 64
 
-func newZeroNetwork(scale int) *Network {
+func newZeroNetwork(scale int, types *ActionTypes) *Network {
 	return &Network{
-		Params: make([]float64, ownNet.output.end()), Scale: scale,
+		Params: make([]float64, types.markLayer().end()), Scale: scale, Types: types,
 		Means: make([]float64, allFeatures), Lows: make([]float64, allFeatures), Highs: slices.Repeat([]float64{unlimited}, allFeatures),
 	}
 }
 
 // newRandomNetwork returns the start of a fit, which roughly ranks by recent popularity.
-func newRandomNetwork(scale int, random *rand.Rand) *Network {
-	n := newZeroNetwork(scale)
+func newRandomNetwork(scale int, types *ActionTypes, random *rand.Rand) *Network {
+	n := newZeroNetwork(scale, types)
 	for _, l := range layers {
 		bound := 1 / math.Sqrt(float64(l.inputs))
 		if l == gateNet.output {
@@ -70,13 +73,19 @@ func newRandomNetwork(scale int, random *rand.Rand) *Network {
 		}
 	}
 	n.rankByPopularity([gateColumns]float64{1})
+	// A trend and its gates that all begin at 0 never get a gradient.
+	clear(trendLine.rowOf(n.Params, untouchedColumn))
+	clear(trendNet.output.rowOf(n.Params, untouchedColumn))
+	for list := range listKinds {
+		clear(gateNet.output.rowOf(n.Params, list*gateColumns+untouchedColumn))
+	}
 	return n
 }
 
 // newFixedNetwork returns the fallback for logs from which nothing can be learned. It adds recent
 // and overall popularity, the relations, and the user's own count of the item.
-func newFixedNetwork(scale int) *Network {
-	n := newZeroNetwork(scale)
+func newFixedNetwork(scale int, types *ActionTypes) *Network {
+	n := newZeroNetwork(scale, types)
 	n.rankByPopularity([gateColumns]float64{.75, .25, 0, 0, .5, .5})
 	trendLine.rowOf(n.Params, 1)[scales-1] = 2
 	ownNet.hidden.rowOf(n.Params, 0)[scales-1] = 2
@@ -96,9 +105,13 @@ func (n *Network) rankByPopularity(gates [gateColumns]float64) {
 
 // Check returns an error unless the network can score.
 func (n *Network) Check() error {
-	if len(n.Params) != ownNet.output.end() || len(n.Means) != allFeatures || len(n.Lows) != allFeatures || len(n.Highs) != allFeatures {
+	if err := n.Types.check(); err != nil {
+		return err
+	}
+	params := n.Types.markLayer().end()
+	if len(n.Params) != params || len(n.Means) != allFeatures || len(n.Lows) != allFeatures || len(n.Highs) != allFeatures {
 		return fmt.Errorf("%d parameters, and %d, %d and %d means and limits: want %d, and %d each",
-			len(n.Params), len(n.Means), len(n.Lows), len(n.Highs), ownNet.output.end(), allFeatures)
+			len(n.Params), len(n.Means), len(n.Lows), len(n.Highs), params, allFeatures)
 	}
 	if n.Scale < 0 || n.Scale > scales-2 {
 		return fmt.Errorf("scale %d: want 0 to %d", n.Scale, scales-2)
@@ -125,14 +138,30 @@ func (n *Network) normalize(t *table, features []float32, first, width int) {
 // inputs has the features of some items and users, and of pairs in which the user had the item.
 type inputs struct {
 	items, users, own []float32
-	pairs             []pair // by row of own
+	pairs             []pair    // by row of own
+	itemSlots         []float32 // by row of items; without them, the trends lack the slots' part
+	marks             []pairMark
 }
 
-type pair struct{ user, item int32 } // rows
+type pair struct {
+	user, item int32 // rows
+	hasCore    bool  // otherwise ownNet has no say
+}
+
+// addPair adds a row of a user's counts. user and item are rows of the inputs.
+func (in *inputs) addPair(u *userCounts, row int, user, item int32) {
+	for i := u.extras[row].mark; i != noMark; i = u.marks[i].next {
+		m := &u.marks[i]
+		in.marks = append(in.marks, pairMark{pair: int32(len(in.pairs)), slot: int32(m.slot), features: m.describe()})
+	}
+	in.own = appendLogs(in.own, u.own[row][:]...)
+	in.pairs = append(in.pairs, pair{user, item, u.extras[row].hasCore})
+}
 
 // pass is the memory in which one goroutine runs a network.
 type pass struct {
 	trends, gates, own activations
+	itemSlots          table
 	scores             []float64
 }
 
@@ -157,9 +186,11 @@ func (p *pass) forward(n *Network, in *inputs) {
 		}
 	}
 	ownNet.forward(n.Params, &p.own)
+	p.forwardSlots(n, in)
 }
 
-func (p *pass) backward(n *Network, gradient []float64) {
+func (p *pass) backward(n *Network, in *inputs, gradient []float64) {
+	p.backwardSlots(n, in, gradient)
 	trendLine.addGradient(gradient, &p.trends.in, &p.trends.dOut)
 	trendNet.backward(n.Params, gradient, &p.trends)
 	gateNet.backward(n.Params, gradient, &p.gates)

@@ -2,15 +2,16 @@ package scoring
 
 import (
 	"cmp"
-	"errors"
+	"fmt"
 	"iter"
 	"math"
 	"slices"
 
-	"gonum.org/v1/gonum/floats"
 	"gonum.org/v1/gonum/mat"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/rowsum"
+	"github.com/ringleader-dev/ringleader/scoring/internal/cholesky"
 )
 
 const (
@@ -194,11 +195,13 @@ func (f *windowFit) solve() error {
 		f.gram.SetSym(i, i, f.gram.At(i, i)+penalty)
 		f.cross.Set(i, i, f.cross.At(i, i)+penalty*n.Repeat)
 	}
-	var c mat.Cholesky
-	if !c.Factorize(f.gram) {
-		return errors.New("fit next window: the matrix of items is not positive definite")
+	factor, err := cholesky.Factorize(f.gram.RawSymmetric().Data, size)
+	if err != nil {
+		return fmt.Errorf("fit next window: %w", err)
 	}
-	return c.SolveTo(mat.NewDense(size, size, n.Weights), f.cross)
+	copy(n.Weights, f.cross.RawMatrix().Data)
+	factor.Solve(n.Weights)
+	return nil
 }
 
 // pastItem is an item of a user's history.
@@ -231,15 +234,19 @@ func summarizeHistory(q *dataset.Sequence, positive []bool, atMS int64) []pastIt
 
 // predict returns the predicted number of positives of each item.
 func (n *NextWindow) predict(items selection, past []pastItem) []float64 {
-	sum := make([]float64, len(n.Items))
+	sum := rowsum.Adder[float64]{Sum: make([]float64, len(n.Items))}
 	for _, x := range past {
 		if r := int(n.row[x.item]); r >= 0 {
-			floats.AddScaled(sum, x.value, n.Weights[r*len(sum):][:len(sum)])
+			sum.Add(x.value, n.Weights[r*len(n.Items):])
 		}
 	}
-	all := items.spread(sum, n.Items, n.row)
+	sum.Flush()
+	all := items.spread(sum.Sum, n.Items, n.row)
 	for _, x := range past {
-		if place, found := items.findPlace(x.item); found && n.row[x.item] < 0 {
+		if n.row[x.item] >= 0 {
+			continue
+		}
+		if place, found := items.findPlace(x.item); found {
 			all[place] = n.Repeat * x.value
 		}
 	}

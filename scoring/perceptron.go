@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"gonum.org/v1/gonum/floats"
+
+	"github.com/ringleader-dev/ringleader/internal/rowsum"
 )
 
 // table holds values by column, so that vector instructions run along the rows. A row's result then
@@ -41,9 +43,11 @@ func (l layer) addOutput(params []float64, in, out *table) {
 	for j := range l.outputs {
 		weights, column := l.rowOf(params, j), out.column(j)
 		floats.AddConst(weights[l.inputs], column)
+		sum := rowsum.Adder[float64]{Sum: column}
 		for k, w := range weights[:l.inputs] {
-			floats.AddScaled(column, w, in.column(k))
+			sum.Add(w, in.column(k))
 		}
+		sum.Flush()
 	}
 }
 

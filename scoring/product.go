@@ -1,6 +1,6 @@
 package scoring
 
-import "gonum.org/v1/gonum/blas/blas32"
+import "github.com/ringleader-dev/ringleader/internal/rowsum"
 
 // DotProduct adds the products of two vectors in four lanes, in a fixed order, and rounds each
 // product before. So the bits are the same at every place and on every machine. The training of
@@ -49,17 +49,23 @@ func (c *Columns) Elements() []float32 { return c.data }
 // It adds in the order of DotProduct, so the products are the same.
 func (c *Columns) Multiply(users []float32, dst [][]float64) {
 	var lanes [4][itemsAtATime]float32
+	var sums [4]rowsum.Adder[float32]
 	for lo := 0; lo < c.items; lo += itemsAtATime {
 		n := min(itemsAtATime, c.items-lo)
 		for j := range dst {
 			clear(lanes[:])
+			for lane := range sums {
+				sums[lane].Sum = lanes[lane][:n]
+			}
 			for k, x := range users[j*c.dim:][:c.dim] {
 				lane := k % 4
 				if k >= c.dim/4*4 {
 					lane = 0
 				}
-				column := blas32.Vector{N: n, Inc: 1, Data: c.data[k*c.items+lo:]}
-				blas32.Axpy(x, column, blas32.Vector{N: n, Inc: 1, Data: lanes[lane][:]})
+				sums[lane].Add(x, c.data[k*c.items+lo:])
+			}
+			for lane := range sums {
+				sums[lane].Flush()
 			}
 			for i := range n {
 				dst[j][lo+i] = float64((lanes[0][i] + lanes[1][i]) + (lanes[2][i] + lanes[3][i]))

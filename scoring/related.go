@@ -1,7 +1,7 @@
 package scoring
 
 import (
-	"errors"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -9,6 +9,8 @@ import (
 	"gonum.org/v1/gonum/mat"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/rowsum"
+	"github.com/ringleader-dev/ringleader/scoring/internal/cholesky"
 )
 
 const (
@@ -70,21 +72,19 @@ func (r *Related) countPairs(users iter.Seq[dataset.Sequence], positive []bool, 
 
 // solve sets the weights from X'X + lambda I, and overwrites it.
 func (r *Related) solve(gram *mat.SymDense) error {
-	var c mat.Cholesky
-	if !c.Factorize(gram) {
-		return errors.New("related items: the matrix of items is not positive definite")
-	}
-	if err := c.InverseTo(gram); err != nil {
-		return err
-	}
 	size := len(r.Items)
-	r.Weights = make([]float64, size*size)
+	factor, err := cholesky.Factorize(gram.RawSymmetric().Data, size)
+	if err != nil {
+		return fmt.Errorf("related items: %w", err)
+	}
+	r.Weights = factor.Invert()
+	divisors := make([]float64, size)
+	for j := range size {
+		divisors[j] = -r.Weights[j*size+j]
+	}
 	for h := range size {
-		for j := range size {
-			if h != j {
-				r.Weights[h*size+j] = -gram.At(h, j) / gram.At(j, j)
-			}
-		}
+		floats.Div(r.Weights[h*size:][:size], divisors)
+		r.Weights[h*size+h] = 0
 	}
 	return nil
 }
@@ -113,12 +113,14 @@ func (r *Related) PredictItems(history *dataset.Sequence, positive []bool, atMS 
 
 func (r *Related) predict(items selection, history *dataset.Sequence, positive []bool, atMS int64) []float64 {
 	size := len(r.Items)
-	sum, seen := make([]float64, size), make([]bool, size)
+	sum := rowsum.Adder[float64]{Sum: make([]float64, size)}
+	seen := make([]bool, size)
 	for i, item := range slices.Backward(history.Item) {
 		if row := r.row[item]; row >= 0 && !seen[row] && positive[history.Action[i]] {
 			seen[row] = true
-			floats.AddScaled(sum, Decay(atMS-history.TimeMS[i], HalfLifeDays), r.Weights[int(row)*size:][:size])
+			sum.Add(Decay(atMS-history.TimeMS[i], HalfLifeDays), r.Weights[int(row)*size:][:size])
 		}
 	}
-	return items.spread(sum, r.Items, r.row)
+	sum.Flush()
+	return items.spread(sum.Sum, r.Items, r.row)
 }

@@ -5,9 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"gonum.org/v1/gonum/blas/blas32"
-
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/rowsum"
 )
 
 const (
@@ -69,23 +68,24 @@ type affinity struct {
 func (r *relations) relate(u *userCounts) *affinity {
 	n := 2 * len(r.items)
 	a := &affinity{row: r.row, sums: make([]float32, n), total: 1e-6}
+	sum := rowsum.Adder[float32]{Sum: a.sums}
 	for k, item := range u.items {
 		if u.own[k][scales-1] == 0 {
 			continue
 		}
-		x := math.Exp2(-u.own[k][ownLastAge] / (24 * HalfLifeDays))
+		x := exp2(-u.own[k][ownLastAge] / (24 * HalfLifeDays))
 		if a.total += x; r.row[item] >= 0 {
-			from := blas32.Vector{N: n, Inc: 1, Data: r.weights[int(r.row[item])*n:]}
-			blas32.Axpy(float32(x), from, blas32.Vector{N: n, Inc: 1, Data: a.sums})
+			sum.Add(float32(x), r.weights[int(r.row[item])*n:])
 		}
 	}
+	sum.Flush()
 	return a
 }
 
 func (a *affinity) featuresOf(item int32) (features [2]float32) {
 	if row := int(a.row[item]); row >= 0 {
-		features[0] = float32(math.Asinh(relationGain * float64(a.sums[row])))
-		features[1] = float32(math.Asinh(relationGain * float64(a.sums[len(a.sums)/2+row]) / a.total))
+		features[0] = float32(asinh(relationGain * float64(a.sums[row])))
+		features[1] = float32(asinh(relationGain * float64(a.sums[len(a.sums)/2+row]) / a.total))
 	}
 	return features
 }

@@ -4,8 +4,8 @@
 //
 // # The learned score
 //
-// A small network weighs the counts, and one number weighs the towers. Call FitNetwork, NewLearned
-// and WeighTowers, in this order. docs/concepts/scores.md explains the method.
+// A small network weighs the counts, and three numbers mix in the towers. Call FitNetwork,
+// NewLearned and WeighTowers, in this order. docs/concepts/scores.md explains the method.
 //
 // # The terms
 //
@@ -133,6 +133,7 @@ type Prediction struct {
 	items     selection
 	// n, r and log(1 + p) by place; nil until a term needs them
 	next, related, trends []float64
+	own                   []int // see listOwn
 }
 
 // Predict returns the prediction for a user with these actions up to atMS.
@@ -216,10 +217,24 @@ func (p *Prediction) AddTerms(scores []float64, t *Terms) {
 	if t.LeaveOut {
 		// Files of version 0.8 may have higher weights.
 		penalty := leftOut * max(1, t.Next/MaxNext, t.Related/MaxRelated, t.Trend/MaxTrend)
-		for _, item := range p.history.Item {
-			if place, found := p.items.findPlace(item); found && scores[place] > -penalty/2 {
+		for _, place := range p.listOwn() {
+			if scores[place] > -penalty/2 {
 				scores[place] = min(scores[place]-penalty, -penalty/2)
 			}
 		}
 	}
+}
+
+// listOwn returns the places of the history's items.
+func (p *Prediction) listOwn() []int {
+	if p.own != nil {
+		return p.own
+	}
+	p.own = make([]int, 0, len(p.history.Item))
+	for _, item := range p.history.Item {
+		if place, found := p.items.findPlace(item); found {
+			p.own = append(p.own, place)
+		}
+	}
+	return p.own
 }

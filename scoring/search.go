@@ -65,6 +65,9 @@ type block struct {
 // NewSearch copies the items to the device. Close the search before the device.
 func NewSearch(ctx context.Context, o SearchOptions) (*Search, error) {
 	if o.Learned != nil {
+		if err := o.Learned.Mix.checkDim(o.Dim); err != nil {
+			return nil, err
+		}
 		o.Embeddings, o.Dim = o.Learned.widenItems(o.Embeddings, o.Dim), o.Dim+trendColumns
 	}
 	s := &Search{o: o}
@@ -111,8 +114,11 @@ func (s *Search) embeddingOf(item int32) []float32 {
 }
 
 func (s *Search) trendOf(item int32) float64 {
-	if s.o.Learned != nil {
-		return float64(s.o.Learned.popular[item])
+	if l := s.o.Learned; l != nil {
+		if l.isUntouched(int(item)) && l.chances[item] >= hotChance {
+			return unlimited
+		}
+		return float64(l.popular[item])
 	}
 	if s.o.Catalogue == nil {
 		return 0

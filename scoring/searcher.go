@@ -137,8 +137,8 @@ func (x *Searcher) beginRace(r *race, q Query) {
 // equal items would be contenders.
 func (r *race) enterHead(items []int32, products []float64, p *Profile) {
 	for place, item := range items {
-		if score := float32(products[place] + p.Bonus(item)); score > r.best[0] && !r.isOwn(item) {
-			raiseLowest(r.best, score)
+		if score := float32(products[place] + p.relatedBonus(item)); score > r.best[0] && !r.isOwn(item) {
+			raiseLowest(r.best, float32(products[place]+p.Bonus(item)))
 		}
 	}
 }
@@ -232,7 +232,11 @@ func (x *Searcher) makeShortlist(l *Shortlist, user []float32, r *race, products
 	*l = Shortlist{Items: l.Items[:0], Products: l.Products[:0]}
 	head := x.head
 	for _, item := range slices.Compact(r.contenders) {
-		n, inHead := slices.BinarySearch(head, item)
+		n := 0
+		for n < len(head) && head[n] < item {
+			n++
+		}
+		inHead := n < len(head) && head[n] == item
 		l.Items, l.Products = append(l.Items, head[:n]...), append(l.Products, products[:n]...)
 		if head, products = head[n:], products[n:]; !inHead {
 			l.Items, l.Products = append(l.Items, item), append(l.Products, float64(DotProduct(user, x.embeddingOf(item))))

@@ -30,16 +30,21 @@ type timeline struct {
 
 	counts    *itemCounts // as of the present moment
 	relations *relations
-	anchors   int       // that the present moment has passed
-	chances   []float64 // of the items as negatives, summed up
+	anchors   int        // that the present moment has passed
+	chances   []float64  // of the items as negatives, summed up
+	user      userCounts // of the example that is being drawn
 }
 
-func newTimeline(d *dataset.Dataset) *timeline {
+// findEnd returns the time of the last action that a fit may read.
+func findEnd(d *dataset.Dataset) int64 {
 	m := d.Meta()
-	t := &timeline{data: d, positive: m.Positive, endMS: FindPresent(d, min(m.CutMS, m.LastMS)), windowMS: m.EvalEndMS() - m.CutMS}
-	atEnd := newItemCounts(d.Whole())
-	atEnd.advance(t.endMS)
-	t.firstMS, t.leaveOut, t.counts = atEnd.firstMS, !atEnd.hasRepeats(), newItemCounts(d.Whole())
+	return FindPresent(d, min(m.CutMS, m.LastMS))
+}
+
+func newTimeline(d *dataset.Dataset, types *ActionTypes) *timeline {
+	m := d.Meta()
+	t := &timeline{data: d, positive: m.Positive, endMS: findEnd(d), windowMS: m.EvalEndMS() - m.CutMS}
+	t.surveyItems()
 	startMS := t.findStart()
 	if half := (t.endMS - startMS) / 2; t.windowMS > half || t.windowMS <= 0 {
 		t.windowMS, t.isShort = half, true
@@ -51,7 +56,26 @@ func newTimeline(d *dataset.Dataset) *timeline {
 	for i := int64(0); i < momentCount && t.windowMS > 0; i++ {
 		t.moments = append(t.moments, first+(last-first)*i/(momentCount-1))
 	}
+	t.counts = newItemCounts(d.Whole(), types, t.scale)
 	return t
+}
+
+// surveyItems sets firstMS and leaveOut.
+func (t *timeline) surveyItems() {
+	all := t.data.Whole()
+	t.firstMS = slices.Repeat([]int64{never}, all.Meta().Items)
+	t.leaveOut = true
+	lastUser := slices.Repeat([]int{-1}, len(t.firstMS))
+	for u := range all.Users() {
+		q := all.User(u)
+		for i, item := range q.Item[:q.Past(t.endMS+1)] {
+			t.firstMS[item] = min(t.firstMS[item], q.TimeMS[i])
+			if lastUser[item] == u && t.positive[q.Action[i]] {
+				t.leaveOut = false
+			}
+			lastUser[item] = u
+		}
+	}
 }
 
 // findStart returns the time at which a hundredth of the users can be examples. Unlike the first

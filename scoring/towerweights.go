@@ -7,24 +7,17 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"gonum.org/v1/gonum/floats"
+
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/scoring/internal/cholesky"
 )
 
 const (
-	defaultWeight = 2
-	defaultUsers  = 100 // the default counts as much as so many users
-	maxWeight     = 32
-	momentUsers   = 500
-	widePoolSize  = 1024
+	momentUsers  = 500
+	widePoolSize = 1024
 )
-
-// TowerWeights are the weights of the towers' cosine in the learned score.
-type TowerWeights struct {
-	All     float64 `json:"towers"`
-	NewOnly float64 `json:"towers_new_only"` // in a list of items that the user did not have
-	Users   int     `json:"users"`           // held-out users on whom they were measured
-}
 
 // Towers has the embeddings of a model.
 type Towers struct {
@@ -36,21 +29,55 @@ type Towers struct {
 
 // WeighTowers measures what a model's towers add to the network of a data set. It uses held-out
 // users before the cut, whom neither the towers nor the item vectors have seen. The towers do know
-// from other users what became popular after a moment. So the fit has that popularity as a second
-// term, which takes the credit for it and is then dropped.
+// from other users what became popular after a moment. So the fit has the unforeseen part of that
+// popularity as a further term, which takes the credit for it and is then dropped.
 func WeighTowers(ctx context.Context, d *dataset.Dataset, n *Network, towers Towers) (TowerWeights, error) {
-	w := &weighing{timeline: newTimeline(d), network: n, towers: towers, random: rand.New(rand.NewPCG(1, 2))}
-	users, _ := w.listUsers(0, d.Meta().HeldoutUsers)
-	moments := w.chooseMoments(users)
+	w := &weighing{timeline: newTimeline(d, n.Types), network: n, towers: towers, random: rand.New(rand.NewPCG(1, 2))}
+	weights, err := w.fitWeights(ctx)
+	if err != nil {
+		return TowerWeights{}, fmt.Errorf("weigh the towers: %w", err)
+	}
+	return weights, ctx.Err()
+}
+
+func (w *weighing) fitWeights(ctx context.Context) (TowerWeights, error) {
+	byMoment, _ := w.listUsers(0, w.data.Meta().HeldoutUsers)
+	moments := w.chooseMoments(byMoment)
+	var active []int32
 	for i, moment := range moments {
 		progress.Report(ctx, "weighing the towers: moments", i, len(moments))
-		if err := w.addMoment(moment, takeEvenly(users[moment], min(momentUsers, len(users[moment])))); err != nil {
-			return TowerWeights{}, fmt.Errorf("weigh the towers: %w", err)
+		users := takeEvenly(byMoment[moment], min(momentUsers, len(byMoment[moment])))
+		if err := w.addMoment(moment, users); err != nil {
+			return TowerWeights{}, err
 		}
+		active = append(active, users...)
 	}
+
 	progress.Report(ctx, "weighing the towers", 0, 0)
-	all, newOnly := w.trials[allItems], w.trials[newItems]
-	return TowerWeights{all.chooseWeight(), newOnly.chooseWeight(), all.countUsers()}, ctx.Err()
+	all := w.trials[allItems].chooseBlend()
+	newOnly := w.trials[newItems].chooseBlend()
+	weights := TowerWeights{All: all[personalPart], NewOnly: newOnly[personalPart], Users: w.trials[allItems].countUsers()}
+	if weights.Users < fewestUsers {
+		active = w.listUsersWithHistory() // the level of untouched items needs no targets
+	}
+	if len(active) == 0 {
+		return weights, nil
+	}
+
+	// The mean user drifts with time, so the score gets the mean at the cut.
+	slices.Sort(active)
+	active = slices.Compact(takeEvenly(active, min(momentUsers, len(active))))
+	vectors, err := w.towers.EmbedUsers(active, w.endMS)
+	if err != nil {
+		return TowerWeights{}, err
+	}
+	weights.Mix = &Mix{
+		Counts:        [listKinds]float64{all[countsPart], newOnly[countsPart]},
+		Common:        [listKinds]float64{all[commonPart], newOnly[commonPart]},
+		UntouchedGain: 1,
+		MeanUser:      averageVectors(vectors, w.towers.Dim),
+	}
+	return weights, w.weighUntouched(weights, active, vectors)
 }
 
 type weighing struct {
@@ -59,6 +86,17 @@ type weighing struct {
 	towers  Towers
 	random  *rand.Rand
 	trials  [listKinds]trials
+	// popularity is, for each trial of new items, the foreseen popularity by candidate.item.
+	popularity [][]float32
+}
+
+func (w *weighing) listUsersWithHistory() (users []int32) {
+	for u := 0; u < w.data.Users() && len(users) < momentUsers; u++ {
+		if q := w.data.User(u); q.Past(w.endMS+1) > 0 {
+			users = append(users, int32(u))
+		}
+	}
+	return users
 }
 
 // chooseMoments returns the moments with users that are nearest to some distances from the cut.
@@ -85,27 +123,98 @@ func (w *weighing) addMoment(moment int, users []int32) error {
 	if err := w.advance(moment); err != nil {
 		return err
 	}
-	later, dim := w.countLater(), w.towers.Dim
+	dim := w.towers.Dim
+	meanUser := averageVectors(vectors, dim)
+	later := w.countLater()
 	var p pass
 	for some := range slices.Chunk(users, groupUsers) {
 		g := w.drawGroup(some, widePoolSize, w.random)
 		p.forward(w.network, &g.inputs)
+		foreseen, err := w.foreseePopularity(g, &p, later)
+		if err != nil {
+			return err
+		}
+		products := w.multiplyGroup(g, slices.Concat(meanUser, vectors[:len(some)*dim]))
+		common := products[0]
+		vectors = vectors[len(some)*dim:]
+
 		for row, e := range g.examples {
-			terms := make([][2]float32, len(e.candidates))
+			shared := make([][partCount]float32, len(e.candidates)) // by both kinds of list
 			for i, c := range e.candidates {
 				item := int(g.itemIDs[c.item])
-				terms[i] = [2]float32{DotProduct(vectors[:dim], w.towers.Items[item*dim:]), float32(later[item])}
+				shared[i][personalPart] = float32(products[1+row][c.item] - common[c.item])
+				shared[i][commonPart] = float32(common[c.item])
+				shared[i][surprisePart] = float32(later[item]) - foreseen[c.item]
 			}
 			for list := range listKinds {
-				if candidates := e.listOf(list); candidates != nil {
-					scores := slices.Clone(p.scoreCandidates(row, list, candidates))
-					w.trials[list] = append(w.trials[list], trial{some[row], candidates, scores, terms})
+				candidates := e.listOf(list)
+				if candidates == nil {
+					continue
+				}
+				parts := slices.Clone(shared[:len(candidates)])
+				for i, score := range p.scoreCandidates(row, list, candidates) {
+					parts[i][countsPart] = float32(score)
+				}
+				w.trials[list] = append(w.trials[list], trial{some[row], candidates, parts})
+				if list == newItems {
+					w.popularity = append(w.popularity, foreseen)
 				}
 			}
-			vectors = vectors[dim:]
 		}
 	}
 	return nil
+}
+
+// multiplyGroup returns the products of each of some vectors with the items of a group.
+func (w *weighing) multiplyGroup(g *group, vectors []float32) [][]float64 {
+	dim := w.towers.Dim
+	embeddings := make([]float32, 0, len(g.itemIDs)*dim)
+	for _, item := range g.itemIDs {
+		embeddings = append(embeddings, w.towers.Items[int(item)*dim:][:dim]...)
+	}
+	products := make([][]float64, len(vectors)/dim)
+	for i := range products {
+		products[i] = make([]float64, len(g.itemIDs))
+	}
+	NewColumns(embeddings, dim).Multiply(vectors, products)
+	return products
+}
+
+// foreseePopularity returns how much of the later popularity of a group's items was to be expected,
+// by a ridge regression on their features and trends. Only the rest is hindsight. If the fit had
+// all of the later popularity as a term, that term would take the counts' credit too.
+func (w *weighing) foreseePopularity(g *group, p *pass, later []float64) ([]float32, error) {
+	const width = 1 + itemFeatures + trendColumns
+	rows := make([][width]float64, len(g.itemIDs))
+	gram := make([]float64, width*width)
+	weights := make([]float64, width) // first the right side of the equations
+	for row, item := range g.itemIDs {
+		x := append(rows[row][:0], 1)
+		for k := range itemFeatures {
+			x = append(x, *p.trends.in.at(row, k))
+		}
+		for k := range trendColumns {
+			x = append(x, *p.trends.out.at(row, k))
+		}
+		importance := max(1, widePoolSize*(w.chances[item+1]-w.chances[item]))
+		for j := range x {
+			floats.AddScaled(gram[j*width:][:width], importance*x[j], x)
+		}
+		floats.AddScaled(weights, importance*later[item], x)
+	}
+	for j := range width {
+		gram[j*width+j]++
+	}
+	factor, err := cholesky.Factorize(gram, width)
+	if err != nil {
+		return nil, fmt.Errorf("foresee the popularity: %w", err)
+	}
+	factor.Solve(weights)
+	foreseen := make([]float32, len(rows))
+	for row := range rows {
+		foreseen[row] = float32(floats.Dot(rows[row][:], weights))
+	}
+	return foreseen, nil
 }
 
 // countLater returns the logarithm of each item's targets among the training users.
@@ -123,92 +232,4 @@ func (w *weighing) countLater() []float64 {
 		counts[item] = math.Log(.3 + count)
 	}
 	return counts
-}
-
-// trial is an example with the network's scores, and with the cosine and the later popularity.
-type trial struct {
-	user       int32
-	candidates []candidate
-	scores     []float64
-	terms      [][2]float32
-}
-
-type trials []trial
-
-func (all trials) countUsers() int {
-	users := map[int32]bool{}
-	for _, t := range all {
-		users[t.user] = true
-	}
-	return len(users)
-}
-
-// chooseWeight returns the best weight of the cosine, drawn towards the default if users are few.
-func (all trials) chooseWeight() float64 {
-	users := float64(all.countUsers())
-	if users < fewestUsers {
-		return defaultWeight
-	}
-	return math.Round(100*(users*all.minimize()+defaultUsers*defaultWeight)/(users+defaultUsers)) / 100
-}
-
-// minimize runs a damped Newton's method on the loss, which is convex. It takes only steps that
-// lower the loss, so the weight stays finite whatever the towers return.
-func (all trials) minimize() float64 {
-	at := [2]float64{defaultWeight, 0}
-	here, length := all.measureLoss(at), 1.0
-	for range 40 {
-		g, h := here.slope, here.curvature
-		move := (h[0][1]*g[1] - h[1][1]*g[0]) / (h[0][0]*h[1][1] - h[0][1]*h[1][0])
-		move = min(max(at[0]+move, 0), maxWeight) - at[0]
-		next := [2]float64{at[0] + length*move, at[1] - length*(g[1]+h[1][0]*move)/h[1][1]}
-		if !(math.Hypot(next[0]-at[0], next[1]-at[1]) > .005) {
-			break
-		}
-		if there := all.measureLoss(next); there.loss < here.loss {
-			at, here, length = next, there, min(1, 2*length)
-		} else {
-			length /= 4
-		}
-	}
-	return at[0]
-}
-
-// parabola approximates the loss near some weights of the two terms.
-type parabola struct {
-	loss      float64
-	slope     [2]float64
-	curvature [2][2]float64 // the covariance of the terms among the negatives
-}
-
-func (all trials) measureLoss(weights [2]float64) parabola {
-	p := parabola{curvature: [2][2]float64{{1e-6, 0}, {0, 1e-6}}}
-	var slopes []float64
-	for _, t := range all {
-		slopes = slopes[:0]
-		for i, score := range t.scores {
-			slopes = append(slopes, score+weights[0]*float64(t.terms[i][0])+weights[1]*float64(t.terms[i][1]))
-		}
-		p.loss += differentiate(t.candidates, slopes)
-		p.addTrial(t.terms, slopes)
-	}
-	return p
-}
-
-func (p *parabola) addTrial(terms [][2]float32, slopes []float64) {
-	sums, mass := [2]float64{}, negligible
-	for i, slope := range slopes {
-		share := max(0, slope) // targets have negative slopes
-		mass += share
-		for j, x := range terms[i] {
-			p.slope[j] += slope * float64(x)
-			sums[j] += share * float64(x)
-			p.curvature[j][0] += share * float64(x) * float64(terms[i][0])
-			p.curvature[j][1] += share * float64(x) * float64(terms[i][1])
-		}
-	}
-	for j, sum := range sums {
-		p.curvature[j][0] -= sum * sums[0] / mass
-		p.curvature[j][1] -= sum * sums[1] / mass
-	}
 }

@@ -85,6 +85,10 @@ func (x *export) findFinishedGeneration(ctx context.Context) (*Manifest, error) 
 	if err != nil {
 		return nil, err
 	}
+	if m.Score != nil && m.Score.Version == 1 {
+		x.Note(fmt.Sprintf("generation %s is complete, and keeps version 1 of the learned score; "+
+			"for version 2, use another --out, or a later data set or checkpoint", m.Generation))
+	}
 	x.countUsers(&x.report.Found, m.Users)
 	m.ErasedUsers = x.meta.ErasedUsers() // erasing an unknown id changes no file
 	return m, nil

@@ -1,6 +1,7 @@
 """serve, evaluate and ringleader.scores give the same lists. These tests need pyarrow."""
 
 import contextlib
+import copy
 import json
 import random
 import re
@@ -21,6 +22,8 @@ from ringleader.scores import Action, LearnedScore
 DOCS = Path(__file__).parents[2] / "docs"
 DAY, START = 86_400_000, 1_704_067_200_000
 CUT = START + 50 * DAY
+POSITIVES = "buy", "gift"
+TYPES = ["buy"] * 5 + ["view"] * 3 + ["gift", "return"]
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -29,7 +32,7 @@ def call(line: str) -> str:
 
 
 class Shop:
-    """A log with visits, repeats and views, with a model and its files as of the cut."""
+    """A log with visits, repeats and five types, with a model and its files as of the cut."""
 
     def __init__(self, folder: Path) -> None:
         draw, rows = random.Random(1), ["user,time,item,action"]
@@ -38,10 +41,12 @@ class Shop:
                 for _ in range(3):
                     item = draw.choice([user % 9 * 8 + draw.randrange(8), draw.randrange(90)])
                     time = START + day * DAY + draw.randrange(DAY // 12)
-                    rows.append(f"c{user},{time},s{item},{draw.choice(['buy', 'buy', 'view'])}")
+                    rows.append(f"c{user},{time},s{item},{draw.choice(TYPES)}")
+        rows += [f"c{user},{START + DAY},s1,complaint" for user in range(3)]
         (folder / "log.csv").write_text("\n".join(rows))
-        split = "--action action --positive buy --cut 2024-02-20 --eval-days 7 --holdout 0.4"
-        call(f"data import {folder}/log.csv --out {folder}/data {split}")
+        columns = "--action action --positive buy,gift --item-text item"
+        split = "--cut 2024-02-20 --eval-days 7 --holdout 0.4"
+        call(f"data import {folder}/log.csv --out {folder}/data {columns} {split}")
         what = {"data": f"{folder}/data", "steps": 4, "shards": 1, "model": {"preset": "tiny"}}
         job = {"what": what, "how": {"deadlines": {"hang": "1m"}}}
         (folder / "job.yaml").write_text(json.dumps(job))
@@ -55,7 +60,7 @@ class Shop:
         self.users = dict(zip(users["user"], users["vector"], strict=True))
         self.actions: dict[str, list[Action]] = {user: [] for user in self.users}
         for name, ms, sku, action in (row.split(",") for row in rows[1:]):
-            self.actions[name].append((self.items.index(sku), int(ms), action == "buy"))
+            self.actions[name].append((self.items.index(sku), int(ms), action))
         meta = json.loads((folder / "data/dataset.json").read_text())
         self.heldout = list(self.users)[: meta["heldout_users"]]
 
@@ -115,7 +120,7 @@ def test_evaluate_measures_the_lists_of_serve(shop: Shop) -> None:
             recalls = []
             for user in shop.heldout:
                 seen = {item for item, _, _ in shop.read_history(user) if new_only}
-                later = [i for i, ms, buys in shop.actions[user] if ms > CUT and buys]
+                later = [i for i, ms, kind in shop.actions[user] if ms > CUT and kind in POSITIVES]
                 if targets := [item for item in later if item not in seen]:
                     served = list(ask(user=user, skip_seen=new_only))
                     recalls.append(np.isin(targets, served).mean())
@@ -127,7 +132,7 @@ def test_the_recipe_for_the_terms_still_works(shop: Shop) -> None:
     recipe, user = re.findall(r"```python\n(.*?)```", page, re.S)[0], next(iter(shop.users))
     Path("vectors").symlink_to(shop.vectors)
     names: dict[str, Any] = {
-        "history": [(i, (CUT - ms) / DAY) for i, ms, buys in shop.read_history(user) if buys]
+        "history": [(i, (CUT - ms) / DAY) for i, ms, k in shop.read_history(user) if k in POSITIVES]
     }
     exec(recipe, names)
     with shop.serve("--score terms") as ask:
@@ -158,7 +163,49 @@ def test_embed_adds_the_score_to_older_files(shop: Shop) -> None:
     assert (LearnedScore("older").vectors == shop.score.vectors).all()
 
 
+def test_untouched_and_retired_items_score_as_in_serve(shop: Shop) -> None:
+    Path("day.csv").write_text(f"user,time,item,action\nstaff,{START + 58 * DAY},s2,buy")
+    Path("items.csv").write_text("item\nnew s1\nnew s20\n")
+    Path("retired.txt").write_text("s3\n")
+    changes = "--items items.csv --retire-items retired.txt"
+    call(f"data add {shop.run.parent}/data day.csv {changes} --out grown")
+    grown = copy.copy(shop)
+    grown.data = "--data grown --cache cache"
+    call(f"embed {shop.run} {grown.data} --out files")
+    score = LearnedScore("files")
+    grown.items = parquet.read_table(score.folder / "items.parquet")["item"].to_pylist()
+    assert set(grown.items) - set(shop.items) == {"new s1", "new s20"}
+    users = parquet.read_table(score.folder / "users-part-00000.parquet").to_pydict()
+    vectors = dict(zip(users["user"], users["vector"], strict=True))
+
+    with grown.serve("--embeddings files --as-of end") as ask:
+        for user in shop.heldout:
+            scores = score.score_items(vectors[user], shop.actions[user])
+            assert scores[grown.items.index("s3")] == -np.inf
+            listed = {row: x for row, x in enumerate(scores) if np.isfinite(x)}
+            assert ask(user=user, count=100) == pytest.approx(listed, abs=2e-3)
+
+
+def test_names_of_action_types(shop: Shop) -> None:
+    def score(*kinds: bool | str) -> list[float]:
+        history = [(row, CUT, kind) for row, kind in enumerate(kinds)]
+        return list(shop.score.score_items(shop.users["c1"], history))
+
+    assert score(True, False) == score("buy", "view") == score("BUY", "view")
+    assert score("buy", "return") != score("buy", "view")
+    assert score("buy", "complaint") == score("buy")
+    assert np.isfinite(score("return")).all()
+
+
+@pytest.mark.parametrize("time", [CUT // 1000, CUT * 1000, CUT * 10**6])
+def test_times_in_another_unit_warn(shop: Shop, time: int) -> None:
+    with pytest.warns(UserWarning, match="want milliseconds"):
+        shop.score.score_items(shop.users["c1"], [(1, CUT, True), (2, time, True)])
+
+
 def test_bad_arguments(shop: Shop) -> None:
+    with pytest.raises(ValueError, match="action type 'steal': want one of"):
+        shop.score.score_items(shop.users["c1"], [(1, CUT, "steal")])
     with pytest.raises(ValueError, match="item row from 0 to 89"):
         shop.score.score_items(shop.users["c1"], [(-1, CUT, True)])
     with pytest.raises(ValueError, match=r"user of shape \(2,\)"):

@@ -15,17 +15,16 @@ const dayMS = 24 * 60 * 60 * 1000
 
 // catalogue finds the items and users of the data set by their ids.
 type catalogue struct {
-	data         *dataset.Dataset
-	scoring      *scoring.Catalogue // nil if no model has terms
-	counters     *dataset.Counters  // for the ranker; nil before the first one
-	readers      sync.WaitGroup     // handlers that read the data set
-	popular      []float64          // by item: its score for a user without known items
-	byPopularity []int32            // without retired items
-	interests    map[string][]int32 // the items of each interest, with retired ones
-	meta         dataset.Meta
-	asOfMS       int64
-	presentMS    int64 // asOfMS, unless stray timestamps decide that
-	items        map[string]int32
+	data       *dataset.Dataset
+	scoring    *scoring.Catalogue // nil if no model has terms
+	counters   *dataset.Counters  // for the ranker; nil before the first one
+	readers    sync.WaitGroup     // handlers that read the data set
+	popularity popularity
+	interests  map[string][]int32 // the items of each interest, with retired ones
+	meta       dataset.Meta
+	asOfMS     int64
+	presentMS  int64 // asOfMS, unless stray timestamps decide that
+	items      map[string]int32
 	// places where items are shown; nil: the data set has no ranking requests
 	surfaces []string
 	// The server has a model that finds items, and one that ranks them.
@@ -52,15 +51,26 @@ func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
 		c.userSpelling.Add(d.User(u).ID)
 	}
 	c.presentMS = scoring.FindPresent(d, asOfMS)
-	c.popular = scoring.CountPopular(d, c.presentMS)
-	for item := range int32(c.meta.Items) {
-		if !d.Retired(item) {
-			c.byPopularity = append(c.byPopularity, item)
-		}
-	}
-	slices.SortFunc(c.byPopularity, func(a, b int32) int { return cmp.Or(cmp.Compare(c.popular[b], c.popular[a]), cmp.Compare(a, b)) })
+	c.popularity = sortByPopularity(d, scoring.CountPopular(d, c.presentMS))
 	c.examples = c.findExamples()
 	return c
+}
+
+// popularity is the ranking for a user without known items.
+type popularity struct {
+	scores []float64 // by item
+	order  []int32   // the best first, without retired items
+}
+
+func sortByPopularity(d *dataset.Dataset, scores []float64) popularity {
+	var order []int32
+	for item := range int32(len(scores)) {
+		if !d.Retired(item) {
+			order = append(order, item)
+		}
+	}
+	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(cmp.Compare(scores[b], scores[a]), cmp.Compare(a, b)) })
+	return popularity{scores, order}
 }
 
 // listShown lists the items that were shown most before the as-of time.

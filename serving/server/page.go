@@ -147,7 +147,7 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 		return refuse(http.StatusBadRequest, "%d actions were added: want at most %d", len(p.Added), mostAdded)
 	}
 	request := Request{User: p.User, SkipSeen: p.New, Explain: true, Surface: p.Surface, Candidates: c.pageItems}
-	p.Scope = fmt.Sprintf("%d items", len(c.byPopularity))
+	p.Scope = fmt.Sprintf("%d items", len(c.popularity.order))
 	if c.pageItems != nil {
 		request.Count, p.Scope = defaultCount, fmt.Sprintf("the %d items that were shown most", len(c.pageItems))
 	}

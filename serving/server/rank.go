@@ -89,7 +89,7 @@ func (w *worker) computeTerms(q *query, items []int32) []float64 {
 	}
 	if len(h.Item) == 0 {
 		for place, item := range items {
-			terms[place] += w.popular[item]
+			terms[place] += w.retriever.popularity.scores[item]
 		}
 	} else if known := w.retriever.known; known != nil {
 		known.PredictAmong(items, h, max(w.presentMS, h.TimeMS[len(h.TimeMS)-1])).AddTerms(terms, w.weightsOf(q))

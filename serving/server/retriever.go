@@ -23,6 +23,8 @@ type retriever struct {
 	known  *scoring.Catalogue // what the terms know; nil without terms
 	search *scoring.Search
 	lists  int // of the index that a request searches; 0: all
+
+	popularity popularity
 }
 
 // openRetriever loads a model onto the device, and embeds all items.
@@ -30,7 +32,11 @@ func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *
 	if err := device.CheckPrecision(s.Device, m.Job.Precision); err != nil {
 		return nil, err
 	}
-	r := &retriever{Model: m, known: cmp.Or(m.Scoring, c.scoring).For(m.Terms)}
+	r := &retriever{Model: m, known: cmp.Or(m.Scoring, c.scoring).For(m.Terms), popularity: c.popularity}
+	if m.Learned != nil && m.Learned.Version == 1 {
+		// These files count actions instead of users, and must keep giving the same lists.
+		r.popularity = sortByPopularity(c.data, m.Learned.Popular())
+	}
 	r.towers, err = model.OpenTowers(ctx, model.TowerOptions{
 		Data: c.data, AsOfMS: c.asOfMS, Program: m.OpenTowers, Job: m.Job, Params: m.Params,
 		Device: s.Device, Host: s.Host, Placement: s.Placement,
@@ -101,7 +107,8 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 		case q.allowed != nil:
 			found[k] = w.selectItems(q, w.listItems(q, user, q.allowed))
 		case len(q.history.Item) == 0: // the embedding of such a user is 0
-			found[k] = w.selectItems(q, w.listItems(q, user, w.byPopularity[:min(w.countFound(q)+len(q.hidden), len(w.byPopularity))]))
+			popular := w.retriever.popularity.order
+			found[k] = w.selectItems(q, w.listItems(q, user, popular[:min(w.countFound(q)+len(q.hidden), len(popular))]))
 		default:
 			queries, searched = append(queries, w.makeQuery(q, user, w.retriever.lists)), append(searched, k)
 		}
