@@ -30,7 +30,7 @@ import page
 
 ROOT = Path(__file__).resolve().parents[2]
 SIZES = {"small": (100_000, 100_000), "items": (1_000_000, 100_000), "users": (100_000, 1_000_000)}
-KEY, REQUESTS = "benchmark-only", 200
+KEY, REQUESTS = "benchmark-only", 500
 MODEL = "s3://bench/run --data s3://bench/data"
 IMPORT = "data import log --vectors vectors --min-item-users 0 --memory 2GB --out s3://bench/{}"
 TRAIN = "local job.yaml --dir run --workers 1 --lanes 1"
@@ -98,7 +98,7 @@ def serve(binary: str, *flags: str) -> tuple[list[str], list[set[str]]]:
                 body = json.dumps({"user": str(user), "skip_seen": True} | fields).encode()
                 with OPENER.open(f"http://{address}/v1/recommend", body) as answer:
                     answers.append({x["item"] for x in json.load(answer)["items"]})
-            cells.append(f"{(read_cpu_seconds(pid) - began) * 1000 / REQUESTS:.1f} ms")
+            cells.append(f"{(read_cpu_seconds(pid) - began) * 1000 / REQUESTS:.2f} ms")
     return cells, answers
 
 
@@ -176,6 +176,10 @@ def format_table(heads: list[str], rows: dict[str, list[str]]) -> str:
     return table
 
 
+def read_version(binary: str) -> str:
+    return subprocess.check_output([binary, "version"], text=True).split()[1].partition("+")[0]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--ringleader", default=ROOT / "bin/ringleader", type=Path)
@@ -221,12 +225,13 @@ def main() -> None:
                         run_command(binaries[-1], line, 0)
                 else:
                     rows = measure_size(*SIZES[size], chosen, options.limit)
-                    versions = [subprocess.check_output([b, "version"], text=True) for b in chosen]
-                    table = format_table([v.split()[1].partition("+")[0] for v in versions], rows)
+                    table = format_table([read_version(b) for b in chosen], rows)
                     page.write(out, size, f"{method}\n\n{table}")
-                for stage, cell in measure_score(binaries[-1]).items():
-                    scores.setdefault(stage, []).append(cell)
-        heads.append("{:,} items, {:,} users".format(*SIZES[size]))
+                for binary in binaries:
+                    for stage, cell in measure_score(binary).items():
+                        scores.setdefault(stage, []).append(cell)
+                    version = read_version(binary)
+                    heads.append("{:,} items, {:,} users, ".format(*SIZES[size]) + version)
         load = f"The load average was {os.getloadavg()[1]:.0f}."
         page.write(out, "score", f"{method} {load}\n\n{format_table(heads, scores)}")
 

@@ -87,6 +87,7 @@ def compare_leads(out: Path, data: Path) -> dict[str, str]:
     return {name: format_leads(row) for name, row in rivals.items()} | {
         "which baseline": rivals["best baseline"]["names"],
         "towers' weight": "{towers:g} / {towers_new_only:g}".format(**report["score"]),
+        "counts' weight": "{:g} / {:g}".format(*report["score"]["mix"]["counts"]),
     }
 
 
