@@ -121,6 +121,9 @@ func ReadJob(path string, set []string) (spec job.Spec, notes []string, err erro
 	}
 	if spec, notes, err = job.ParseWithNotes(text, dir, set...); err == nil {
 		err = readSource(&spec)
+	} else if filepath.Ext(path) == ".py" {
+		err = fmt.Errorf("want YAML or JSON, not Python. If it defines dataset, model and loss, make a job file with "+
+			"`ringleader job init %[1]s > job.yaml`. If it is a script for Lightning or Hugging Face, use `ringleader run %[1]s`", path)
 	}
 	if err != nil {
 		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", path, err))

@@ -34,6 +34,15 @@ func TestWholeExamples(t *testing.T) {
 	}
 }
 
+// TestShortExamples trains a few steps of the examples that only TestWholeExamples has otherwise.
+func TestShortExamples(t *testing.T) {
+	t.Parallel()
+	python := pythontest.Torch(t)
+	for name, length := range map[string]string{"chars": "what.steps=8", "gan": "what.steps=8", "regression_jax": "what.epochs=1"} {
+		t.Run(name, func(t *testing.T) { trainTwice(t, name+".yaml", python, length) })
+	}
+}
+
 // loadResNet reads a checkpoint as docs/guides/trainer/programs.md says, and prints what the
 // network has learned.
 const loadResNet = `

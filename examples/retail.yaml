@@ -1,4 +1,4 @@
-# The demo's job: PinnerFormer on a year of groceries, small enough for two CPU cores.
+# PinnerFormer on a year of groceries, small enough for two CPU cores. The demo trains this job with fewer steps.
 # "ringleader job init" prints a job file that explains every field. Results are in docs/internals/quality.md.
 name: retail
 

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/runs"
 )
@@ -82,7 +85,7 @@ first have a label, such as a click, beside popularity.`,
 			if htmlFile != "" {
 				err = writeHTML(htmlFile, report)
 			}
-			return errors.Join(err, printReport(cmd, jsonFile, report))
+			return errors.Join(err, writeResult(cmd, jsonFile, report, func(w io.Writer) error { return printEvaluation(w, report) }))
 		},
 	}
 	addCheckpointFlags(cmd, &checkpoint, &o.Data)
@@ -100,6 +103,19 @@ first have a label, such as a click, beside popularity.`,
 	addJSONFlag(cmd, &jsonFile)
 	f.StringVar(&htmlFile, "html", "", "FILE: write the report with plots to this file")
 	return cmd
+}
+
+// printEvaluation prints a report. On a terminal, where the tables scroll away, it adds a summary.
+func printEvaluation(w io.Writer, r *evaluation.Report) error {
+	if err := r.Print(w); err != nil {
+		return err
+	}
+	file, isFile := printable.Unwrap(w).(interface{ Fd() uintptr })
+	if !isFile || !term.IsTerminal(int(file.Fd())) {
+		return nil
+	}
+	_, err := fmt.Fprintf(w, "\nSummary: Recall@10 on all targets of %d users\n%s", r.Users, r.FormatSummary("the model"))
+	return err
 }
 
 // evaluateRanker prints how a ranking model sorts the items that were shown to users.

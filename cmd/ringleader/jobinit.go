@@ -23,7 +23,7 @@ import (
 func jobInit() *cobra.Command {
 	var project, device, data string
 	var workers int
-	var fromTrainer bool
+	var fromTrainer, full bool
 	var derived derivation
 	cmd := &cobra.Command{
 		Use: "init [PROGRAM] [ARGUMENT...]", Short: "Print a job file for a program, a project or the recommender",
@@ -31,7 +31,8 @@ func jobInit() *cobra.Command {
 PROGRAM is a Python file with a data set, a model and a loss. The command reads
 it, and does not run it. Without PROGRAM, the job trains the recommender: a small
 one for CPUs, or with --device cuda the published PinnerFormer in bfloat16.
-With --data, it has enough steps for at least one epoch over that data set.
+With --data, it has enough steps for at least one epoch over that data set, and
+hardly any comments; --full keeps them.
 
 --from-trainer runs PROGRAM until it has built its Lightning or Hugging Face trainer,
 and copies the settings for batches, length, validation, early stopping and the best
@@ -106,6 +107,9 @@ The paths in the job file are relative to the working directory, so save it ther
 				if err != nil {
 					return err
 				}
+				if !full {
+					text = dropComments(text)
+				}
 			}
 			_, err := cmd.OutOrStdout().Write(text)
 			return err
@@ -116,6 +120,7 @@ The paths in the job file are relative to the working directory, so save it ther
 	cmd.Flags().IntVar(&workers, "workers", 8, "N: the most workers that will train PROGRAM; the job gets as many shards")
 	cmd.Flags().StringVar(&device, "device", "cpu", "DEVICE: kind of the workers that will train the job: cpu or cuda")
 	cmd.Flags().BoolVar(&fromTrainer, "from-trainer", false, "run PROGRAM, and take the job's fields from its trainer")
+	cmd.Flags().BoolVar(&full, "full", false, "with --data: explain the fields in comments, and show further ones")
 	derived.registerFlags(cmd)
 	return cmd
 }
@@ -137,6 +142,26 @@ func fitJobToData(text []byte, data string, users int) ([]byte, error) {
 	}
 	_, err = job.Parse(text, ".")
 	return text, exitcode.With(exitcode.Input, err)
+}
+
+// settingOfLine matches a line of a template up to its comment. A quoted value may contain a #.
+var settingOfLine = regexp.MustCompile(`^(?:"(?:\\.|[^"\\])*"|[^#"])*`)
+
+// dropComments returns only the settings of a template, with a hint where to find the rest.
+func dropComments(text []byte) []byte {
+	short := []byte("# To see what these fields mean, and further ones, repeat job init with --full.\n")
+	for line := range bytes.Lines(text) {
+		switch setting := strings.TrimRight(string(settingOfLine.Find(line)), " \n"); setting {
+		case "":
+		case "what:":
+			short = append(short, "\nwhat: # determines the weights\n"...)
+		case "how:":
+			short = append(short, "\nhow: # says where and how the job runs\n"...)
+		default:
+			short = fmt.Appendln(short, setting)
+		}
+	}
+	return short
 }
 
 // programOutline is what the text and the folder of a program say about its job.

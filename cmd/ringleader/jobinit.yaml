@@ -56,7 +56,8 @@ what:
     # clip: 1              # global norm of the gradient; 0 = none
 {{- end}}
 
-# Where the job runs, and with which resources. No bit of the result changes.
+# Where the job runs, and with which resources. The weights stay the same, unless
+# device or python selects other hardware or other versions of the libraries.
 how:
   checkpoint:
     interval: 5m           # time between checkpoints

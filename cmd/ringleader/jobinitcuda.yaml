@@ -20,7 +20,7 @@ what:
   precision: bfloat16      # matrix multiplications use tensor cores; parameters and sums stay float32
   reduction: exact32       # copies and sends half the bytes of exact64; exact24 sends a quarter less again
 
-# Where the job runs, and with which resources. No bit of the result changes.
+# Where the job runs, and with which resources. Here, only the device affects the weights.
 how:
   device: cuda
   checkpoint:

@@ -51,6 +51,7 @@ type Report struct {
 const (
 	coordinators = 3
 	workers      = 3
+	steps        = 96 // fewer than in the example job: enough for the faults, and the demo trains twice
 
 	// marker is a file that marks a directory as one that the demo made, and may empty.
 	marker = ".ringleader-demo"
@@ -107,7 +108,7 @@ func (o *Options) loadJob(ctx context.Context, opener backends.Opener, data stri
 	if err := atomicfile.WriteFile(file, examples.Retail, 0o644); err != nil {
 		return job.Spec{}, err
 	}
-	set := append([]string{"what.data=" + data, fmt.Sprintf("what.seed=%d", o.Seed)}, o.Set...)
+	set := append([]string{"what.data=" + data, fmt.Sprintf("what.seed=%d", o.Seed), fmt.Sprintf("what.steps=%d", steps)}, o.Set...)
 	spec, _, err := opener.LoadJob(ctx, file, set)
 	return spec, err
 }

@@ -2,27 +2,18 @@ package demo
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 )
 
-const (
-	// reportFile has what the summary leaves out.
-	reportFile = "report.txt"
-
-	// Rows of an evaluation that are parts of the model's own score, and no baselines.
-	countsAlone = "counts_alone"
-)
+// reportFile has what the summary leaves out.
+const reportFile = "report.txt"
 
 // writeReport stores the log of the import and the whole evaluation.
 func (o *Options) writeReport(importLog []byte, r *evaluation.Report) error {
@@ -60,43 +51,7 @@ func (o *Options) printSummary(r *Report) error {
 // writeRecalls writes the model's Recall@10 beside that of its counts and of the best baseline.
 func writeRecalls(b *strings.Builder, r *evaluation.Report) {
 	fmt.Fprintf(b, "\nRecall@10 on the purchases of %d held-out households in the next %g days\n", r.Users, r.EvalDays)
-	w := tabwriter.NewWriter(b, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(w, "  PinnerFormer with its learned counts\t%.3f\t95 %% interval: %.3f to %.3f\n", r.RecallAt10, r.Interval[0], r.Interval[1])
-	writeRow := func(label, name string) {
-		if other, has := r.Baselines[name]; has {
-			fmt.Fprintf(w, "  %s\t%.3f\t%s\n", label, other.RecallAt10, describeLead(other.ModelMinus))
-		}
-	}
-	writeRow("the counts alone", countsAlone)
-	best := findBestBaseline(r)
-	writeRow("the best baseline, "+best, best)
-	writeRow("the most popular items", "popular")
-	_ = w.Flush() // a strings.Builder returns no errors
-}
-
-func findBestBaseline(r *evaluation.Report) string {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(r.Baselines)), func(name string) bool {
-		return !evaluation.IsBaseline(name)
-	})
-	if len(names) == 0 {
-		return ""
-	}
-	return slices.MaxFunc(names, func(a, b string) int {
-		return cmp.Compare(r.Baselines[a].RecallAt10, r.Baselines[b].RecallAt10)
-	})
-}
-
-// describeLead says whether the interval of the model's lead excludes 0.
-func describeLead(lead *evaluation.Lead) string {
-	switch {
-	case lead == nil:
-		return ""
-	case !lead.Clear():
-		return "level with the model"
-	case lead.RecallAt10 > 0:
-		return "behind the model"
-	}
-	return "ahead of the model"
+	b.WriteString(r.FormatSummary("PinnerFormer with its learned counts"))
 }
 
 // nameFile returns a path in the demo's directory, relative if it lies below the working directory.

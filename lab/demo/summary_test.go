@@ -19,7 +19,7 @@ func TestSummary(t *testing.T) {
 	}
 	e := &evaluation.Report{EvalDays: 28, Baselines: map[string]evaluation.Result{
 		"popular": baseline(.04, .07, .09), "ease_decayed_90d": baseline(.119, -.001, .003), "tifu_knn": baseline(.11, .005, .015),
-		countsAlone: baseline(.13, -.015, -.005), "towers_alone": baseline(.14, -.03, -.01),
+		"counts_alone": baseline(.13, -.015, -.005), "towers_alone": baseline(.14, -.03, -.01),
 	}}
 	e.RecallAt10, e.Users = .12, 505
 	seconds := .25
