@@ -124,3 +124,20 @@ func TestRobotCountsAsOneUser(t *testing.T) {
 		t.Errorf("%g repeats; want %d", c.sums[item][itemRepeats], mostRepeats)
 	}
 }
+
+func TestBusyClientWithAWrongClockChangesNoCount(t *testing.T) {
+	s := newShop()
+	s.cut = 1000
+	clean := s.open(t)
+	s.edit = func(user int, q *dataset.Sequence) {
+		for i := 0; user == 0 && i < 200; i++ {
+			q.Item = append(q.Item, 9)
+			q.Action = append(q.Action, buyType)
+			q.TimeMS = append(q.TimeMS, startMS+80*dayMS+int64(i)*hourMS)
+		}
+	}
+	d := s.open(t)
+	if findEnd(d) != findEnd(clean) || !slices.Equal(CountPopular(d, d.Meta().LastMS), CountPopular(clean, d.Meta().LastMS)) {
+		t.Errorf("the fit ends at %d; want %d, and the same popularity as without the client", findEnd(d), findEnd(clean))
+	}
+}

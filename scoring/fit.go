@@ -36,6 +36,9 @@ const (
 	// slotPenalty pulls the slots' weights towards 0, with the force of so many examples. Without
 	// it, Adam would take full steps on the slightest evidence about a rare type.
 	slotPenalty = 1
+	// markRate speeds up the weights of marks. A few of them must be able to undo what all units
+	// of ownNet make of an earlier action, as when an item is removed from the cart.
+	markRate = 4
 )
 
 const fixedWeights = "the score falls back to fixed weights for popularity, related items and repeats"
@@ -215,6 +218,7 @@ func (f *fit) computeBatch(n *Network, groups []*group) float64 {
 func (f *fit) descend(ctx context.Context, n *Network, groups []*group, steps int) error {
 	means, squares := make([]float64, len(n.Params)), make([]float64, len(n.Params))
 	unseen1, unseen2 := 1.0, 1.0
+	firstMarkWeight := n.Types.markLayer().first
 	for step := 0; step < steps && ctx.Err() == nil; step++ {
 		progress.Report(ctx, "fitting the score: steps", step+1, steps)
 		f.computeBatch(n, groups[step*batchGroups%len(groups):])
@@ -226,6 +230,9 @@ func (f *fit) descend(ctx context.Context, n *Network, groups []*group, steps in
 		for i, g := range f.gradients[0] {
 			means[i], squares[i] = beta1*means[i]+(1-beta1)*g, beta2*squares[i]+(1-beta2)*g*g
 			move := means[i] / (1 - unseen1) / (math.Sqrt(squares[i]/(1-unseen2)) + 1e-8)
+			if i >= firstMarkWeight {
+				move *= markRate
+			}
 			n.Params[i] = float64(float32(n.Params[i] - rate*(move+weightDecay*n.Params[i])))
 		}
 	}

@@ -177,7 +177,7 @@ const popularDays = 3
 // the users with a positive on the item up to a time, each decayed by the age of their newest one.
 func CountPopular(d *dataset.Dataset, atMS int64) []float64 {
 	m := d.Meta()
-	nowMS := min(atMS, m.LastMS)
+	nowMS := skipLoneUser(d, min(atMS, m.LastMS))
 	counts := make([]float64, m.Items)
 	lastUser := slices.Repeat([]int{-1}, m.Items)
 	for u := range m.Users {

@@ -41,7 +41,7 @@ const learnedVersion = 2
 // WithTowers gives them one.
 func NewLearned(d *dataset.Dataset, n *Network, atMS int64) (*Learned, error) {
 	counts := newItemCounts(d.Whole(), n.Types, n.Scale)
-	counts.advance(FindPresent(d, min(atMS, d.Meta().LastMS)))
+	counts.advance(findCountingTime(d, atMS))
 	l, err := describeItems(d, n, counts, atMS)
 	if err != nil {
 		return nil, err

@@ -35,12 +35,6 @@ type timeline struct {
 	user      userCounts // of the example that is being drawn
 }
 
-// findEnd returns the time of the last action that a fit may read.
-func findEnd(d *dataset.Dataset) int64 {
-	m := d.Meta()
-	return FindPresent(d, min(m.CutMS, m.LastMS))
-}
-
 func newTimeline(d *dataset.Dataset, types *ActionTypes) *timeline {
 	m := d.Meta()
 	t := &timeline{data: d, positive: m.Positive, endMS: findEnd(d), windowMS: m.EvalEndMS() - m.CutMS}

@@ -42,13 +42,17 @@ func (t *timeline) measureDebuts() Debuts {
 	}
 
 	var choices, won float64
-	lastUser := slices.Repeat([]int{-1}, len(t.firstMS))
+	// A choice is a user's first action on an item that gets a positive, then or later.
+	chosenBy := slices.Repeat([]int{-1}, len(t.firstMS))
 	for u := range t.data.Users() {
 		q := t.data.User(u)
-		for i, item := range positivesOf(&q, t.positive, 0, t.endMS) {
-			isRepeat := lastUser[item] == u
-			lastUser[item] = u
-			if isRepeat || q.TimeMS[i] <= fromMS {
+		for _, item := range positivesOf(&q, t.positive, 0, t.endMS) {
+			chosenBy[item] = u
+		}
+		for i, item := range q.Item {
+			isChoice := chosenBy[item] == u
+			chosenBy[item] = -1
+			if !isChoice || q.TimeMS[i] <= fromMS {
 				continue
 			}
 			choices++

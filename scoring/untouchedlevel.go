@@ -7,10 +7,13 @@ import (
 )
 
 const (
-	maxUntouchedGain = 16
-	toleratedExcess  = 1   // in lists of all items; see measureExcess
-	levelUsers       = 200 // on whom the level is measured
-	levelItems       = 512 // untouched ones
+	// defaultUntouchedWeight is for too few held-out users. It is the weight with which the towers
+	// begin their training, where they have no counts beside them either.
+	defaultUntouchedWeight = 10
+	maxUntouchedGain       = 16
+	toleratedExcess        = 1   // in lists of all items; see measureExcess
+	levelUsers             = 200 // on whom the level is measured
+	levelItems             = 512 // untouched ones
 )
 
 // weighUntouched sets the gain and the level of untouched items, if the data set has any. users
@@ -41,11 +44,11 @@ func (w *weighing) weighUntouched(weights TowerWeights, users []int32, vectors [
 }
 
 // weighBesidePopularity returns the towers' weight for the case that the counts know nothing about
-// the user. It begins with their usual weight, and keeps that if the trials have too few users.
+// the user. The search begins at their usual weight.
 func (w *weighing) weighBesidePopularity(usual float64) float64 {
 	all := w.trials[newItems]
 	if all.countUsers() < fewestUsers {
-		return usual
+		return defaultUntouchedWeight
 	}
 	for i, t := range all {
 		for j, c := range t.candidates {

@@ -54,6 +54,9 @@ func (n *Numbers) HasFraction() bool { return n.hasFraction }
 // Find calls lookUp with an id, and then with its other spellings, until one is found.
 func Find[T any](n *Numbers, id string, lookUp func(id string) (T, bool)) (T, bool) {
 	value, found := lookUp(id)
+	if trimmed := strings.TrimSpace(id); !found && trimmed != id && trimmed != "" {
+		return Find(n, trimmed, lookUp)
+	}
 	if found || n.hasFraction {
 		return value, found
 	}
@@ -90,6 +93,9 @@ func FindName(id string, stored []string) string {
 func FindType(name string, types []string, positive []bool) string {
 	if slices.Contains(types, name) {
 		return name
+	}
+	if trimmed := strings.TrimSpace(name); trimmed != name && trimmed != "" {
+		return FindType(trimmed, types, positive)
 	}
 	var matches []string
 	for i, stored := range types {

@@ -20,9 +20,17 @@ func TestFindName(t *testing.T) {
 func TestFindType(t *testing.T) {
 	types := []string{"buy", "5", "p", "Buy", "view", "4.5"}
 	positive := []bool{true, true, true, false, false, false}
-	for name, want := range map[string]string{"BUY": "buy", "Buy": "Buy", "5.0": "5", "P": "P", "VIEW": "VIEW"} {
+	for name, want := range map[string]string{"BUY": "buy", " view ": "view", "Buy": "Buy", "5.0": "5", "P": "P", "VIEW": "VIEW"} {
 		if got := FindType(name, types, positive); got != want {
 			t.Errorf("%q: %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestPaddingIsIgnored(t *testing.T) {
+	for id, want := range map[string]string{" 7.0 ": "7", "a ": "a", " b": " b", " ": " "} {
+		if got := FindName(id, []string{"7", "a", "b", " b"}); got != want {
+			t.Errorf("%q: %q, want %q", id, got, want)
 		}
 	}
 }

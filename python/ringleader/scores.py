@@ -175,9 +175,16 @@ class LearnedScore:
 
     def _find_type(self, action: bool | str) -> _Type:
         if not isinstance(action, str):
+            if action not in (0, 1) and str(int(action)) in self._types:
+                warnings.warn(
+                    f"history has the number {action}, which counts as True: want a string for the action type of that name",
+                    stacklevel=4,
+                )
             return self._types[int(action) != 0]
         if action in self._types:
             return self._types[action]
+        if action != action.strip():
+            return self._find_type(action.strip())
         names = [name for name in self._types if isinstance(name, str)]
         for name in sorted(names):
             is_same = _fold_type(name) == _fold_type(action) and len(name + action) > 2
