@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/divergence"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/progress"
@@ -232,7 +233,7 @@ func (r *run) followJob(ctx context.Context) error {
 				return fmt.Errorf("%s; %w", r.job.Reason, errPaused)
 			}
 			if cannotSucceed(r.job) {
-				return fmt.Errorf("job %s: %s", r.job.Id, r.job.Reason)
+				return fmt.Errorf("job %s: %s", r.job.Id, divergence.AddAdvice(r.job.Reason, r.job.Spec, r.plan.Dir))
 			}
 			err = r.restartNeededWorkers()
 		case m := <-r.cluster.messages:

@@ -84,6 +84,12 @@ test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
 	},
 	{path: "docs/guides/cluster/cluster.md", python: pythontest.NumPy},
 	{path: "docs/guides/cluster/queues.md", python: pythontest.NumPy, before: haveCluster + "export RINGLEADER_TOKEN_FILE=cluster.key\n"},
+	{
+		path: "docs/guides/trainer/loss-spikes.md", python: pythontest.NumPy, before: haveCluster,
+		want: []string{`equals the recorded one`, `71234 +NaN`, `replaying 1 step from the checkpoint`},
+	},
+	{path: "docs/guides/trainer/migrating.md", python: pythontest.Torch, want: []string{`Adam has made 60 steps`}},
+	{path: "docs/guides/trainer/performance.md", python: pythontest.NumPy, want: []string{`cumulative`}},
 	{path: "docs/guides/trainer/resuming.md", python: pythontest.NumPy},
 	{
 		path: "docs/guides/trainer/jobs.md", python: pythontest.NumPy,

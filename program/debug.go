@@ -22,11 +22,20 @@ type Debug struct {
 	// Reversed it has those of the last shard first. A stream allows neither.
 	OneBatch, Reversed bool
 	Origin             *Origin // of a stream that goes on; no store has a record of its parts
+	// ReplayFolder is set if the program replays a run. It is a new folder, and gets the files that
+	// the program writes: see usercode/diversion.py.
+	ReplayFolder string
 }
 
 // startDebugging gives the terminal to a new process, which ends with ctx also while pdb waits.
 func startDebugging(ctx context.Context, p *pyproc.Process, d *Debug) error {
 	context.AfterFunc(ctx, func() { p.Kill(syscall.SIGKILL) })
+	if d.ReplayFolder != "" {
+		err := callProcess(ctx, p, pyproc.DivertWritesRequest{Folder: d.ReplayFolder}, nil, pyproc.CallOptions{})
+		if err != nil {
+			return err
+		}
+	}
 	return callProcess(ctx, p, pyproc.DebugRequest{Breakpoints: d.Breakpoints, OnError: d.OnError}, nil, pyproc.CallOptions{})
 }
 

@@ -59,7 +59,7 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 		return nil, asTrainingError(err)
 	}
 	var s *Source
-	if err = cmp.Or(p.compareImports(&o.What), p.compare(ctx, &o.What)); err == nil {
+	if err = cmp.Or(p.compareImports(&o.What), p.rewordForReplay(p.compare(ctx, &o.What))); err == nil {
 		p.noteRevision(&o.What)
 		p.shareRecord(ctx)
 		p.logMissingBytecode()

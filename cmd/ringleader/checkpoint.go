@@ -287,12 +287,16 @@ func checkpointImport() *cobra.Command {
 		Use: "import FILE", Short: "Create a checkpoint from the parameters in a safetensors file",
 		Long: `
 FILE must contain all parameters of the job's model as float32. "ringleader job params"
-lists them. It may also have the other tensors of a program's model.
+lists them. It may also have the other tensors of a program's model. For a file from
+torch.save, such as a .pt file, the command says how to convert it.
 
 The checkpoint is at step 0. A job that resumes from it trains all of its steps.`,
 		Example: "  ringleader checkpoint import model.safetensors --job job.yaml --out s3://bucket/start\n" +
 			"  ringleader local job.yaml --dir run --resume s3://bucket/start",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := refuseTorchFile(args[0]); err != nil {
+				return err
+			}
 			spec, m, err := opener.LoadJob(cmd.Context(), jobFile, set)
 			if err != nil {
 				return err

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/divergence"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
@@ -106,7 +107,7 @@ func (w *waitFlags) waitForJob(cmd *cobra.Command, cl *client.Client, id string)
 func judgeJob(j *rpcpb.JobInfo, id string) error {
 	switch j.GetState() {
 	case rpcpb.JobState_JOB_STATE_FAILED:
-		return fmt.Errorf("job %s failed: %s", id, j.Reason)
+		return fmt.Errorf("job %s failed: %s", id, divergence.AddAdvice(j.Reason, j.Spec, j.Id))
 	case rpcpb.JobState_JOB_STATE_CANCELLED:
 		return fmt.Errorf("job %s was cancelled at step %s", id, formatStep(api.DescribeJob(j), " of "))
 	}

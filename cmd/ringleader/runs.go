@@ -15,7 +15,8 @@ import (
 )
 
 func newRuns() *cobra.Command {
-	return newGroup("runs", "Compare runs", aboutRuns, "  ringleader runs compare run-a run-b", runsCompare())
+	return newGroup("runs", "Compare runs, and explain a loss spike", aboutRuns,
+		"  ringleader runs compare run-a run-b\n  ringleader runs explain run --allow-programs", runsCompare(), runsExplain())
 }
 
 func runsCompare() *cobra.Command {

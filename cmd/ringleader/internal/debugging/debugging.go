@@ -34,6 +34,12 @@ type Session struct {
 
 	from  *backends.Checkpoint // nil: the job begins at step 0
 	noted sync.Map
+
+	// Only a replay sets the fields below.
+	// isFork says that from is the source of a fork, even if it has the same job digest.
+	isFork bool
+	// useStore is UseStore of training.Host.
+	useStore func(context.Context, func(context.Context, checkpoints.Store) error) error
 }
 
 // BeginAt makes the session begin at the checkpoint of a run. The caller calls end at last.
@@ -63,6 +69,7 @@ type trainer struct {
 	source training.Source
 	group  *allreduce.Group
 	work   engine.Work
+	class  string // the numerics class of this machine's CPU
 }
 
 func (s *Session) note(text string) {
@@ -87,8 +94,8 @@ func (s *Session) withTrainer(ctx context.Context, spec job.Spec, debug program.
 		Device: dev, CacheDir: s.Cache, Log: log, Programs: true, ProgramDevice: spec.How.Device,
 		Environment: s.Opener.Environment, Debug: &debug,
 	}
-	t := &trainer{}
-	if t.source, err = o.Open(ctx, spec, training.Host{OpenStore: s.Opener.OpenStore, Log: log, Secrets: secrets, Note: s.note}); err != nil {
+	t := &trainer{class: dev.Class()}
+	if t.source, err = o.Open(ctx, spec, training.Host{OpenStore: s.Opener.OpenStore, UseStore: s.useStore, Log: log, Secrets: secrets, Note: s.note}); err != nil {
 		return err
 	}
 	defer t.source.Close()
@@ -117,7 +124,7 @@ func (s *Session) loadState(ctx context.Context, t *trainer, w *job.What) error 
 		return t.InitialiseState()
 	}
 	st, source := *s.from.State, &s.from.Job.What
-	if st.Job == w.Digest() {
+	if st.Job == w.Digest() && !s.isFork {
 		return t.LoadState(&st)
 	}
 	s.note(forkNote)

@@ -22,6 +22,8 @@ class Examples(NamedTuple):
     values: list[Any] | Columns
     name: Callable[[int], str]  # says which example of the data is at a place in values
     position: Position | None  # where the shard of a stream goes on
+    # returns the part of each example of a stream, and its row there before shuffling
+    list_rows: Callable[[], list[tuple[int, int]]] | None = None
 
 
 def pick_examples(values: list[Any] | Columns, places: Sequence[int]) -> list[Any] | Columns:

@@ -96,12 +96,15 @@ class Stream:
             places = [i for i in places if i < size]
             values = pick_examples(values, places)
 
-        def name_example(at: int) -> str:
+        def list_rows() -> list[tuple[int, int]]:
             origins = [(part, first + i) for part, first, order in runs for i in order]
-            part, index = origins[places[at]]
+            return [(origins[at][0], int(origins[at][1])) for at in places]
+
+        def name_example(at: int) -> str:
+            part, index = list_rows()[at]
             return f"example {index} of {self.parts.name_part(part)}"
 
-        return Examples(values, name_example, position)
+        return Examples(values, name_example, position, list_rows)
 
     def make_end(self) -> Position:
         """Returns the position of a shard that has no examples left."""

@@ -40,6 +40,7 @@ from ..core.messages import (
     StartRequest,
     UpdateRequest,
 )
+from ..core.replaymessages import ExaminedExamples, ExamineExamplesRequest
 from ..core.seeds import seed_libraries
 from ..core.streammessages import Recounted, RecountRequest, Surveyed, SurveyRequest
 from ..core.tensorfile import write_file
@@ -148,6 +149,16 @@ class Lane(Offloading):
     def encode(self, request: ShardRequest, gradient: int, batch: int | None = None) -> Encoded:
         self._follow([request], gradient)
         return {"attached": [self.program.encode(request, batch)]}
+
+    def examine_shard(self, request: ShardRequest, gradient: int) -> ShardAnswer:
+        self._follow([request], gradient)
+        return self.program.add_gradient(request, self.program.load_batch(request))
+
+    def examine_examples(self, request: ExamineExamplesRequest, gradient: int) -> ExaminedExamples:
+        from ..checks.examples import examine_examples
+
+        self._follow([request], gradient)
+        return {"examples": examine_examples(self.program, request)}
 
     def _follow(self, shards: list[ShardRequest], gradient: int) -> None:
         expand_indices(*shards)

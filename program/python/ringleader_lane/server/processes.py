@@ -38,6 +38,7 @@ from ..core.messages import (
     OpenRequest,
     ProcessId,
 )
+from ..core.replaymessages import DivertWritesRequest
 from ..core.streammessages import Choice, Chosen, FindRequest, Found, Listed, ListRequest
 from ..core.trainermessages import ReferenceRequest
 from ..data.streamparts import find_parts
@@ -80,6 +81,12 @@ class Opener:
         self.file = ""
         self.lanes: set[int] = set()
         self.compilations = Compilations()
+
+    def divert_writes(self, request: DivertWritesRequest) -> Empty:
+        from ..usercode.diversion import divert_writes
+
+        divert_writes(request["folder"])
+        return {}
 
     def debug(self, request: DebugRequest) -> Empty:
         take_terminal(request["breakpoints"], request["on_error"])

@@ -1,0 +1,128 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/cmd/ringleader/internal/debugging"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// explainFlags are the flags of runs explain.
+type explainFlags struct {
+	step       int64
+	shard, top int
+	set        []string
+	json       string
+}
+
+func runsExplain() *cobra.Command {
+	var e explainFlags
+	cmd := addRunE(&cobra.Command{
+		Use: "explain RUN", Short: "Replay a step, and find the examples behind a loss spike or a NaN",
+		Long: `
+The command replays the run on this machine, from its nearest earlier checkpoint or from
+its start. For the step, it shows each shard's loss and gradient norm, the tensors with
+the largest gradients, and the examples of the worst shard, ranked by their own loss.
+
+Each replayed step is compared with the run's curves. If one differs, as it does on
+changed data, the exit code is 3. Nothing in the run's store changes.
+
+The run must have a program or a script. --set is for settings that do not change the
+job, such as how.python and how.secrets.`,
+		Example: "  ringleader runs explain run --allow-programs\n" +
+			"  ringleader runs explain job-abcdefghij --step 4120 --allow-programs --json",
+	}, e.explainRun)
+	f := cmd.Flags()
+	f.Int64Var(&e.step, "step", 0, "STEP: the step to explain (default: where the job diverged, or else its largest spike)")
+	f.IntVar(&e.shard, "shard", 0, "N: rank the examples of this shard (default: the worst)")
+	f.IntVar(&e.top, "top", 5, "N: tensors and examples to print; the JSON has all")
+	addSetFlag(cmd, &e.set)
+	addProgramsFlag(cmd)
+	addJSONFlag(cmd, &e.json)
+	return cmd
+}
+
+func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
+	if cmd.Flags().Changed("step") && e.step < 1 {
+		return exitcode.With(exitcode.Usage, fmt.Errorf("--step %d: allowed: at least 1", e.step))
+	}
+	if e.top < 1 {
+		return exitcode.With(exitcode.Usage, fmt.Errorf("--top %d: allowed: at least 1", e.top))
+	}
+	run, err := found.opener.FindReplayable(cmd.Context(), found.url, found.job, cmd.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer run.Store.Close()
+	spec, err := e.adaptJob(run.Job, cmd.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	question := debugging.Question{Run: run, Failure: found.job.GetReason(), Step: ringleader.Step(e.step)}
+	if cmd.Flags().Changed("shard") {
+		if e.shard < 0 || e.shard >= spec.What.Shards {
+			return exitcode.With(exitcode.Usage, fmt.Errorf("--shard %d: allowed: 0..%d", e.shard, spec.What.Shards-1))
+		}
+		question.Shard = new(ringleader.Shard(e.shard))
+	}
+
+	temporary, err := os.MkdirTemp("", "ringleader-explain")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(temporary)
+	written := filepath.Join(temporary, "written")
+	if err := os.Mkdir(written, 0o700); err != nil {
+		return err
+	}
+	show, stop := showStages(cmd)
+	s := debugging.Session{
+		Opener: found.opener, Job: spec, Cache: filepath.Join(temporary, "cache"), Notes: &printable.Writer{To: show},
+		Debug: program.Debug{Input: os.Stdin, Output: os.Stderr, ReplayFolder: written},
+	}
+	explanation, err := s.Explain(cmd.Context(), question)
+	stop()
+	if err != nil {
+		return err
+	}
+	return writeResult(cmd, e.json, explanation, func(w io.Writer) error { return explanation.Print(w, e.top) })
+}
+
+// adaptJob returns a run's job as this machine replays it.
+func (e *explainFlags) adaptJob(stored job.Spec, notes io.Writer) (job.Spec, error) {
+	if !stored.What.HasProgram() {
+		return job.Spec{}, exitcode.With(exitcode.Input, errors.New("the run trains a built-in model; want a program or a script; "+
+			"to get the weights before a step, train the job again with `ringleader local --stop-at STEP`, and --resume an earlier checkpoint"))
+	}
+	if !opener.Programs {
+		return job.Spec{}, exitcode.With(exitcode.Usage,
+			errors.New("a replay runs the job's program, which is code of those who trained it; run it with --allow-programs"))
+	}
+	here, err := os.Getwd()
+	if err != nil {
+		return job.Spec{}, err
+	}
+	spec := stored
+	spec.How.Secrets = "" // a stored job must not choose which of this user's variables it gets
+	if err := job.SetIn(&spec, here, e.set...); err != nil {
+		return job.Spec{}, exitcode.With(exitcode.Usage, err)
+	}
+	if spec.What.Digest() != stored.What.Digest() {
+		return job.Spec{}, exitcode.With(exitcode.Usage,
+			fmt.Errorf("--set %q makes another job; allowed: settings outside the job digest, such as how.python", e.set))
+	}
+	if stored.How.Secrets != "" && spec.How.Secrets == "" {
+		printNotes(notes, []string{"how.secrets is not inherited from the stored job; if the program needs secrets, name yours with --set how.secrets=[NAME]"})
+	}
+	return spec, nil
+}
