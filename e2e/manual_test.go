@@ -69,7 +69,7 @@ export PYTHONPATH=$(realpath examples/../python)
 )
 
 var manualPages = []manualPage{
-	{path: "README.md", python: pythontest.Torch},
+	{path: "README.md", python: pythontest.Torch, want: []string{`(?m)^identical$`, `EXAMPLE OF SHARD \d +LOSS\n1234 `}},
 	{
 		path: "docs/tutorial.md", python: pythontest.Torch, s3: true,
 		before: `mktemp() { command mktemp "$@" -p "$PWD"; }` + "\n",

@@ -44,7 +44,7 @@ but stays in the users' histories. An erased user's rows are removed, and are al
 out of all later sources.`,
 		Example: "  ringleader data add shop-0301 day.csv --out shop-0302\n" +
 			"  ringleader data add shop-0301 day.csv --items products.csv --keep-days 365 --out shop-0302\n" +
-			"  ringleader data add shop-0302 --retire-items sold-out.txt --erase-users closed.txt --out shop-0302b",
+			"  ringleader data add shop-0302 --retire-items sold-out.txt --erase-users closed.txt --out shop-new",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := completeOptions(cmd, &o.Options, args[1:], sqlFile); err != nil {

@@ -51,7 +51,7 @@ type Report struct {
 const (
 	coordinators = 3
 	workers      = 3
-	steps        = 96 // fewer than in the example job: enough for the faults, and the demo trains twice
+	steps        = 96 // fewer than in the example job, because the demo trains twice
 
 	// marker is a file that marks a directory as one that the demo made, and may empty.
 	marker = ".ringleader-demo"
