@@ -40,6 +40,8 @@ released=e2e/releases/testdata
 compatible_packages() {
   local report
   report=$(apidiff -m -incompatible $released/packages.zip "$(go list -m)" 2> >(grep -v '^Ignoring internal package' >&2)) || return 1
+  # This constant promises to change with the fit, so that the caches of other programs expire.
+  report=$(sed '\|^- \./scoring\.FitVersion: value changed from |d' <<<"$report")
   [ -z "$report" ] || { echo "$report" >&2; return 1; }
 }
 
