@@ -114,7 +114,7 @@ func TestExplainJobOfCluster(t *testing.T) {
 	t.Parallel()
 	d, willing := startForPrograms(t)
 	willing.startWorker("a", "cpu")
-	job := writeLevelJob(t, "-0.1") // its loss is lower than that of the other rows
+	job := writeLevelJob(t, "-0.1") // this row has the lowest loss
 	submit := append([]string{"job", "submit", job, "--key", "level", "--wait"}, d.flags...)
 	expectFailure(t, exitcode.Failed, "ringleader runs explain job-", submit...)
 	expectOddRow(t, 7, "level", d.flags...)

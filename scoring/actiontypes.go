@@ -25,7 +25,8 @@ const (
 type ActionTypes struct {
 	Core  []bool `json:"core"`  // by type
 	Slots []int  `json:"slots"` // by type, or -1. Rare types may share the last slot.
-	// The commonest positive type and the commonest other type, or -1 if there is none.
+	// Positive is the index of the most frequent positive type, and Other is the index of the most
+	// frequent type that is not positive. Each is -1 if the log has no such type.
 	Positive int `json:"commonest_positive"`
 	Other    int `json:"commonest_other"`
 }

@@ -73,8 +73,9 @@ type userCounts struct {
 
 // ownExtras is what a user's item has beside its features.
 type ownExtras struct {
-	hasCore  bool
-	newestMS int64 // of the actions that have any effect; never if there is none
+	hasCore bool
+	// newestMS is the time of the newest action that the score counts, or the constant never.
+	newestMS int64
 	mark     int32 // the first of the item's list in userCounts.marks, or noMark
 }
 

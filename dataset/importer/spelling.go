@@ -10,7 +10,7 @@ import (
 // Most ids that are alike are only reported (alike.go). Two kinds are rewritten in the table
 // actions, since exports change them from one file to the next. Ids that a data set has already
 // are never rewritten. They are in the table names, which is empty in an import.
-// Package internal/spelling applies the same rules to single ids, such as those of a request.
+// Package internal/spelling applies the same rules to single ids, such as the ids in a request.
 
 // unifySpellings rewrites both kinds. It needs the tables of groupActions, and renews them.
 func (db *database) unifySpellings(ctx context.Context, o *Options, positive []string) error {
