@@ -19,7 +19,7 @@ import (
 )
 
 // FitVersion changes whenever FitNetwork or WeighTowers give other results. Caches depend on it.
-const FitVersion = 2
+const FitVersion = 3
 
 const (
 	fewestUsers            = 20      // from whom anything is learned

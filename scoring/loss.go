@@ -31,7 +31,7 @@ func (p *pass) scoreCandidates(user, list int, candidates []candidate) []float64
 	p.scores = p.scores[:0]
 	for i := range candidates {
 		c := &candidates[i]
-		score := gates[trendColumns]*float64(c.related[0]) + gates[trendColumns+1]*float64(c.related[1])
+		score := scoreRelated(&gates, c.related)
 		for k := range trendColumns {
 			score += gates[k] * *p.trends.out.at(int(c.item), k)
 		}
@@ -41,6 +41,11 @@ func (p *pass) scoreCandidates(user, list int, candidates []candidate) []float64
 		p.scores = append(p.scores, score)
 	}
 	return p.scores
+}
+
+// scoreRelated returns the part of a score that comes from an item's relations to the history.
+func scoreRelated(gates *[gateColumns]float64, related [2]float32) float64 {
+	return gates[trendColumns]*float64(related[0]) + gates[trendColumns+1]*float64(related[1])
 }
 
 // differentiate returns a user's loss, and replaces each score by the derivative of the loss.

@@ -1,6 +1,7 @@
 package scoring
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -16,12 +17,15 @@ type TowerWeights struct {
 
 // Mix keeps popularity from counting twice. With the weight w of TowerWeights, a score is
 //
-//	Counts counts + w <user - MeanUser, item> + Common <MeanUser, item>
+//	Counts counts + Related related + w <user - MeanUser, item> + Common <MeanUser, item>
 //
-// Counts and Common each have a weight for lists of all items, and one for lists of new items.
+// Counts, Related and Common each have a weight for lists of all items, and one for new items.
 type Mix struct {
 	Counts [2]float64 `json:"counts"`
 	Common [2]float64 `json:"common"`
+	// Related weighs what co-occurrence with the user's history adds. Good towers make that
+	// redundant, but know neither trends nor repeats. If it is nil, Counts applies.
+	Related *[2]float64 `json:"related,omitempty"`
 	// Only the towers know who likes an item without actions, so they count more for it. Its
 	// embedding grows by UntouchedGain in all directions but MeanUser's, and UntouchedLevel is
 	// added to its score.
@@ -31,7 +35,7 @@ type Mix struct {
 }
 
 // listWeights are the weights of one kind of list.
-type listWeights struct{ counts, personal, common float64 }
+type listWeights struct{ counts, related, personal, common float64 }
 
 func (w *TowerWeights) weightsOf(list int) listWeights {
 	personal := w.All
@@ -39,9 +43,10 @@ func (w *TowerWeights) weightsOf(list int) listWeights {
 		personal = w.NewOnly
 	}
 	if w.Mix == nil {
-		return listWeights{counts: 1, personal: personal, common: personal}
+		return listWeights{counts: 1, related: 1, personal: personal, common: personal}
 	}
-	return listWeights{counts: w.Mix.Counts[list], personal: personal, common: w.Mix.Common[list]}
+	related := cmp.Or(w.Mix.Related, &w.Mix.Counts)
+	return listWeights{counts: w.Mix.Counts[list], related: related[list], personal: personal, common: w.Mix.Common[list]}
 }
 
 // checkDim returns an error unless the mix suits embeddings with dim elements. m may be nil.

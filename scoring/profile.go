@@ -84,7 +84,11 @@ func (l *Learned) weighReading(r *reading, newOnly bool) *Profile {
 	}
 	p := &Profile{reading: r, learned: l, weights: l.weightsOf(list), leaveOut: newOnly || l.LeaveOut}
 	for k, gate := range r.gatesByList[list] {
-		p.gates[k] = p.weights.counts * gate
+		if k < trendColumns {
+			p.gates[k] = p.weights.counts * gate
+		} else {
+			p.gates[k] = p.weights.related * gate
+		}
 	}
 	if l.network.Types != nil { // in version 1, this column is a trend like the others
 		p.gates[untouchedColumn] = 1
@@ -123,7 +127,7 @@ func (p *Profile) relatedBonus(item int32) float64 {
 	if row < 0 {
 		return 0
 	}
-	return p.gates[trendColumns]*float64(p.related[row][0]) + p.gates[trendColumns+1]*float64(p.related[row][1])
+	return scoreRelated(&p.gates, p.related[row])
 }
 
 func (p *Profile) ownBonus(place int) float64 {

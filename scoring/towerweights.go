@@ -73,6 +73,7 @@ func (w *weighing) fitWeights(ctx context.Context) (TowerWeights, error) {
 	}
 	weights.Mix = &Mix{
 		Counts:        [listKinds]float64{all[countsPart], newOnly[countsPart]},
+		Related:       &[listKinds]float64{all[relatedPart], newOnly[relatedPart]},
 		Common:        [listKinds]float64{all[commonPart], newOnly[commonPart]},
 		UntouchedGain: 1,
 		MeanUser:      averageVectors(vectors, w.towers.Dim),
@@ -152,8 +153,11 @@ func (w *weighing) addMoment(moment int, users []int32) error {
 					continue
 				}
 				parts := slices.Clone(shared[:len(candidates)])
+				gates := p.gatesOf(row, list)
 				for i, score := range p.scoreCandidates(row, list, candidates) {
-					parts[i][countsPart] = float32(score)
+					related := scoreRelated(&gates, candidates[i].related)
+					parts[i][countsPart] = float32(score - related)
+					parts[i][relatedPart] = float32(related)
 				}
 				w.trials[list] = append(w.trials[list], trial{some[row], candidates, parts})
 				if list == newItems {

@@ -4,10 +4,11 @@ import "math"
 
 // The parts of a candidate's score whose weights WeighTowers fits.
 const (
-	countsPart   = iota // the network's score
+	countsPart   = iota // the network's score, without the related part
 	personalPart        // <user - mean user, item>
 	commonPart          // <mean user, item>
 	surprisePart        // the later popularity, less what weighing.foreseePopularity returns
+	relatedPart         // what the network adds for items that are related to the user's history
 	partCount
 )
 
@@ -34,10 +35,10 @@ const (
 )
 
 var (
-	defaultBlend = blend{1, defaultWeight, defaultWeight, 0}
+	defaultBlend = blend{1, defaultWeight, defaultWeight, 0, 1}
 	// The counts keep some weight, because only they know what a user has returned.
-	lowestBlend  = blend{.1, 0, -maxWeight, -2}
-	highestBlend = blend{2, maxWeight, maxWeight, 2}
+	lowestBlend  = blend{.1, 0, -maxWeight, -2, 0}
+	highestBlend = blend{2, maxWeight, maxWeight, 2, 2}
 )
 
 // trial is an example with the parts of each candidate's score.
@@ -68,10 +69,10 @@ func (all trials) chooseBlend() blend {
 	if users < fewestUsers {
 		return defaultBlend
 	}
-	plain := all.measureLoss(blend{countsPart: 1})
+	plain := all.measureLoss(blend{countsPart: 1, relatedPart: 1})
 	hindsight := all.minimize(plain, surprisePart)
 	cautious := all.minimize(hindsight, surprisePart, personalPart)
-	free := all.minimize(cautious, surprisePart, personalPart, countsPart, commonPart)
+	free := all.minimize(cautious, surprisePart, personalPart, countsPart, commonPart, relatedPart)
 
 	hindsightGain := plain.loss - hindsight.loss
 	towersGain := hindsight.loss - free.loss
@@ -156,7 +157,7 @@ func (all trials) measureLoss(weights blend) parabola {
 		slopes = slopes[:0]
 		for i := range t.parts {
 			x := &t.parts[i]
-			slopes = append(slopes, weights[0]*float64(x[0])+weights[1]*float64(x[1])+weights[2]*float64(x[2])+weights[3]*float64(x[3]))
+			slopes = append(slopes, weights[0]*float64(x[0])+weights[1]*float64(x[1])+weights[2]*float64(x[2])+weights[3]*float64(x[3])+weights[4]*float64(x[4]))
 		}
 		p.loss += differentiate(t.candidates, slopes)
 		p.addTrial(t.parts, slopes)
@@ -168,7 +169,7 @@ func (p *parabola) addTrial(parts [][partCount]float32, slopes []float64) {
 	var sums blend
 	mass := negligible
 	for i, slope := range slopes {
-		x := blend{float64(parts[i][0]), float64(parts[i][1]), float64(parts[i][2]), float64(parts[i][3])}
+		x := blend{float64(parts[i][0]), float64(parts[i][1]), float64(parts[i][2]), float64(parts[i][3]), float64(parts[i][4])}
 		if slope < 0 { // a target
 			for j := range x {
 				p.slope[j] += slope * x[j]
@@ -184,6 +185,7 @@ func (p *parabola) addTrial(parts [][partCount]float32, slopes []float64) {
 			row[1] += weighted * x[1]
 			row[2] += weighted * x[2]
 			row[3] += weighted * x[3]
+			row[4] += weighted * x[4]
 		}
 	}
 	for j := range sums {

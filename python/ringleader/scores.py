@@ -129,8 +129,11 @@ class LearnedScore:
         at_ms = max(self._summary["at_ms"], actions[0, _TIME])
         had, own, total = _count_history(actions[actions[:, _IS_CORE] != 0], at_ms)
         features = self._normalize(np.log1p(total), _USER)
-        counts_weight, towers = self._weigh_towers(vector, new_only)
-        gates = counts_weight * self._run("gate", features).reshape(2, 6)[int(new_only)]
+        towers = self._weigh_towers(vector, new_only)
+        counts_weight, related_weight = self._weigh_counts(new_only)
+        gates = self._run("gate", features).reshape(2, 6)[int(new_only)]
+        gates[:4] *= counts_weight
+        gates[4:] *= related_weight
         if "types" in self._summary:
             gates[3] = 1  # this trend only places the items without actions
 
@@ -150,15 +153,23 @@ class LearnedScore:
         bonuses[np.searchsorted(items, self._retired)] = -np.inf
         return Query(np.append(towers, gates[:4]).astype(np.float32), items, bonuses)
 
-    def _weigh_towers(self, user: _Floats, new_only: bool) -> tuple[float, _Floats]:
-        """Returns the weight of the counts, and the vector that multiplies the embeddings."""
-        personal = self._summary["towers_new_only" if new_only else "towers"]
+    def _weigh_counts(self, new_only: bool) -> tuple[float, float]:
+        """Returns the weight of the trends and repeats, and that of the related items."""
         mix = self._summary.get("mix")
         if mix is None:
-            return 1, personal * user
-        mean_user = np.array(mix["mean_user"])
-        common = mix["common"][int(new_only)]
-        return mix["counts"][int(new_only)], personal * (user - mean_user) + common * mean_user
+            return 1, 1
+        related = mix.get("related", mix["counts"])
+        return mix["counts"][int(new_only)], related[int(new_only)]
+
+    def _weigh_towers(self, user: _Floats, new_only: bool) -> _Floats:
+        """Returns the vector that multiplies the embeddings."""
+        personal: float = self._summary["towers_new_only" if new_only else "towers"]
+        mix = self._summary.get("mix")
+        if mix is None:
+            return personal * user
+        mean_user: _Floats = np.array(mix["mean_user"])
+        common: float = mix["common"][int(new_only)]
+        return personal * (user - mean_user) + common * mean_user
 
     def _read_actions(self, history: Iterable[Action]) -> _Ints:
         """Returns the actions as rows, the newest first."""

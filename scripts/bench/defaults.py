@@ -88,6 +88,7 @@ def compare_leads(out: Path, data: Path) -> dict[str, str]:
         "which baseline": rivals["best baseline"]["names"],
         "towers' weight": "{towers:g} / {towers_new_only:g}".format(**report["score"]),
         "counts' weight": "{:g} / {:g}".format(*report["score"]["mix"]["counts"]),
+        "related items' weight": "{:g} / {:g}".format(*report["score"]["mix"]["related"]),
     }
 
 
