@@ -35,7 +35,8 @@ its start. For the step, it shows each shard's loss and gradient norm, the tenso
 the largest gradients, and the examples of the worst shard, ranked by their own loss.
 
 Each replayed step is compared with the run's curves. If one differs, as it does on
-changed data, the exit code is 3. Nothing in the run's store changes.
+changed data, or if the run has no such step, the exit code is 3. Nothing in the run's
+store changes.
 
 The run must have a program or a script. --set is for settings that do not change the
 job, such as how.python and how.secrets.`,
@@ -106,7 +107,7 @@ func (e *explainFlags) adaptJob(stored job.Spec, notes io.Writer) (job.Spec, err
 	}
 	if !opener.Programs {
 		return job.Spec{}, exitcode.With(exitcode.Usage,
-			errors.New("a replay runs the job's program, which is code of those who trained it; run it with --allow-programs"))
+			errors.New("a replay runs the code that is stored with the run; if you trust that code, pass --allow-programs"))
 	}
 	here, err := os.Getwd()
 	if err != nil {

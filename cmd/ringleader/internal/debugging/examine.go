@@ -142,7 +142,7 @@ func (x *Explanation) rankExamples(shard Shard, examples []training.Example) {
 		x.RankingNote = "the shard fails, but none of its examples fails alone"
 	default:
 		x.Ranking = rankingApproximate
-		x.RankingNote = fmt.Sprintf("the examples' mean loss is %s alone and %s together, as with dropout or batch normalization",
+		x.RankingNote = fmt.Sprintf("the examples' mean loss is %s one by one, but %s as a batch, as happens with dropout or batch normalization",
 			meanOf(total, count), shard.Loss)
 	}
 	if x.Ranking == rankingNone {

@@ -60,7 +60,7 @@ func (s *Session) Explain(ctx context.Context, q Question) (*Explanation, error)
 		return s.replaySteps(ctx, t, q, recorded, x)
 	})
 	if err != nil && !hasLoaded && exitcode.Of(ctx, err) == exitcode.Failed {
-		return nil, backends.WithStoreCode(fmt.Errorf("replay the run: %w", err))
+		return nil, backends.WithStoreCode(fmt.Errorf("cannot replay the run: %w", err))
 	}
 	return x, err
 }
