@@ -139,10 +139,6 @@ def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dic
         cells = [run_command(b, line.format("old"), limit) if is_compared else "" for b in earlier]
         rows[stage] = [*cells, run_command(today, line.format("data"), 0)]
         print(stage, rows[stage], flush=True)
-    if earlier:
-        served = [serve(binary)[0] for binary in binaries]
-        for i, stage in enumerate(["start of `serve`, fit cached", "100 candidates", "a request"]):
-            rows[stage] = [cells[i] for cells in served]
     rows["start with `--embeddings`"] = [
         *("" for _ in earlier),
         serve(today, "--embeddings=data")[0][0],
