@@ -98,9 +98,9 @@ func (g *Group) ConnectLevels(ctx context.Context, machines Machines, open OpenR
 	}
 	return g.runExclusive(func() bool {
 		levels := []*ring{newRing(g, near), newRing(g, far)}
-		// No member uses or watches a level before all have theirs. So a link that a failing member
-		// drops half open gets no one blamed.
-		ok := g.openLevels(ctx, levels, open) && g.gang.run(ctx, g.planBarrier(0))
+		// No member sums in a level or watches it before all have theirs. So a link that a failing
+		// member drops half open gets no one blamed.
+		ok := g.openLevels(ctx, levels, open) && g.awaitLevels(ctx, levels)
 		g.addRing(MachineRing, levels[0])
 		g.addRing(CrossRing, levels[1])
 		if ok {
@@ -159,6 +159,35 @@ func (g *Group) openLevels(ctx context.Context, levels []*ring, open OpenRing) b
 		g.endGroup(asFault(<-failed))
 	}
 	return false
+}
+
+// awaitLevels waits until all members have opened their levels. It returns false if the group has
+// ended.
+//
+// Meanwhile the member sends heartbeats on its new links. Its neighbours there then apply the hang
+// deadline from the start, and do not blame it if they leave the barrier long before it does.
+func (g *Group) awaitLevels(ctx context.Context, levels []*ring) bool {
+	sendHeartbeats := func() {
+		for _, r := range levels {
+			r.sendHeartbeats()
+		}
+	}
+	// The counter may still be 0, which means "no heartbeat yet".
+	g.cfg.Heartbeat.Add(1)
+	sendHeartbeats()
+
+	passed := make(chan bool)
+	go func() { passed <- g.gang.run(ctx, g.planBarrier(0)) }()
+	ticker := time.NewTicker(g.cfg.Hang / ticksPerHang)
+	defer ticker.Stop()
+	for {
+		select {
+		case ok := <-passed:
+			return ok
+		case <-ticker.C:
+			sendHeartbeats()
+		}
+	}
 }
 
 // maxSlices is the number of parts in which a long sum passes the two levels, so that the network

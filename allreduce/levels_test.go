@@ -278,3 +278,46 @@ func TestLevelDoesNotOpen(t *testing.T) {
 		})
 	}
 }
+
+// TestStopRightAfterLevelsConnect: a member stops before it has used its new links. The others name
+// it within the deadline for a hang, not the longer one for a member that is still starting.
+func TestStopRightAfterLevelsConnect(t *testing.T) {
+	const stopped = 4
+	testLevelsOnFakeTime(t, func(t *testing.T, l *leveled) {
+		// Nothing leaves the member on its new links once it has entered the barrier of ConnectLevels.
+		freezeLevels := func(ends ...*memlink.Link) { freezeAll(ends[2:]...) }
+		enterBarrier := sync.OnceFunc(func() { l.fail(freezeLevels, stopped) })
+		l.out[stopped].OnSend(memlink.Alter(func(*allreduce.Frame) { enterBarrier() }))
+		l.connect(t)
+		freezeAll(l.out[stopped], l.in[stopped])
+
+		start := time.Now()
+		errs := l.each(func(r int, g *allreduce.Group) error {
+			if r == stopped {
+				return nil
+			}
+			return sumStep(t.Context(), g)
+		})
+		wantWithin(t, time.Since(start), 0, hang*3/2)
+		for r, err := range errs {
+			if r != stopped {
+				wantCulprit(t, rankName(r), err, stopped)
+			}
+		}
+	})
+}
+
+// TestSlowBarrierOfLevels: each frame of one member is late in the barrier of ConnectLevels, so some
+// members use the levels while others still wait in the barrier. No member is blamed.
+func TestSlowBarrierOfLevels(t *testing.T) {
+	const slow = 4
+	testLevelsOnFakeTime(t, func(t *testing.T, l *leveled) {
+		l.out[slow].OnSend(memlink.Alter(func(*allreduce.Frame) { time.Sleep(2 * hang) }))
+		noErrors(t, l.each(func(r int, g *allreduce.Group) error {
+			if err := g.ConnectLevels(t.Context(), l.machines, l.opener(r)); err != nil {
+				return err
+			}
+			return sumStep(t.Context(), g)
+		}))
+	})
+}
