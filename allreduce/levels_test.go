@@ -284,7 +284,7 @@ func TestLevelDoesNotOpen(t *testing.T) {
 func TestStopRightAfterLevelsConnect(t *testing.T) {
 	const stopped = 4
 	testLevelsOnFakeTime(t, func(t *testing.T, l *leveled) {
-		// Nothing leaves the member on its new links once it has entered the barrier of ConnectLevels.
+		// The member's new links freeze when it enters the barrier of ConnectLevels.
 		freezeLevels := func(ends ...*memlink.Link) { freezeAll(ends[2:]...) }
 		enterBarrier := sync.OnceFunc(func() { l.fail(freezeLevels, stopped) })
 		l.out[stopped].OnSend(memlink.Alter(func(*allreduce.Frame) { enterBarrier() }))
@@ -307,8 +307,8 @@ func TestStopRightAfterLevelsConnect(t *testing.T) {
 	})
 }
 
-// TestSlowBarrierOfLevels: each frame of one member is late in the barrier of ConnectLevels, so some
-// members use the levels while others still wait in the barrier. No member is blamed.
+// TestSlowBarrierOfLevels: each frame of one member is late in the barrier of ConnectLevels, so
+// some members use the levels while others still wait in the barrier. No member is blamed.
 func TestSlowBarrierOfLevels(t *testing.T) {
 	const slow = 4
 	testLevelsOnFakeTime(t, func(t *testing.T, l *leveled) {

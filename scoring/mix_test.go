@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestRelatedWeightIsOptional: in a stored mix without "related", "counts" weighs related items too.
+// TestRelatedWeightIsOptional: if a stored mix has no "related", its "counts" apply.
 func TestRelatedWeightIsOptional(t *testing.T) {
 	for stored, want := range map[string][listKinds]float64{
 		`{"mix": {"counts": [0.5, 0.25]}}`:                    {0.5, 0.25},
