@@ -38,6 +38,9 @@ func (s *Session) Explain(ctx context.Context, q Question) (*Explanation, error)
 	if err != nil {
 		return nil, err
 	}
+	if x.Chosen == chosenAsSpike {
+		x.Noise = checkForNoise(recorded.losses, x.Step)
+	}
 	if err := s.beginBefore(ctx, q.Run, recorded, x.Step); err != nil {
 		return nil, err
 	}
@@ -160,7 +163,7 @@ func (s *Session) replaySteps(ctx context.Context, t *trainer, q Question, recor
 	x.Loss = got.loss
 	x.GradientNorm = got.norm
 	x.Failure = got.failure
-	x.UsualLoss = recorded.findUsualLoss(x.Step)
+	x.UsualLoss = findUsualLoss(recorded.losses, x.Step)
 	if x.Step == recorded.failedStep {
 		x.RecordedFailure = recorded.failure
 		// A worker appends whether it has stored the last good state.

@@ -17,6 +17,7 @@ import (
 type Explanation struct {
 	Step          ringleader.Step `json:"step"`
 	Chosen        string          `json:"chosen"`
+	Noise         *Noise          `json:"noise,omitempty"`
 	Checkpoint    string          `json:"checkpoint,omitempty"` // at which the replay began
 	FromStep      ringleader.Step `json:"from_step"`
 	ReplayedSteps int             `json:"replayed_steps"`
@@ -165,6 +166,12 @@ func (x *Explanation) printOutcome(w io.Writer) {
 		fmt.Fprintf(w, "; the median loss before it is %s", x.UsualLoss)
 	}
 	fmt.Fprintln(w)
+	if x.Noise != nil {
+		fmt.Fprintf(w, "this may be ordinary noise: the loss typically changes by %.3g between nearby steps\n", float64(x.Noise.UsualChange))
+		if x.Noise.ClearerStep > 0 {
+			fmt.Fprintf(w, "a smaller spike stands out more clearly; to explain it, pass --step %d\n", x.Noise.ClearerStep)
+		}
+	}
 	switch {
 	case x.Failure != "" && x.Verified:
 		fmt.Fprintf(w, "the replay fails with the recorded error: %s\n", printable.Escape(x.Failure))

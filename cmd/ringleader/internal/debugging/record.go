@@ -79,20 +79,6 @@ func findValue(curve curves.Series, step ringleader.Step) *Number {
 	return new(Number(curve.Values[i]))
 }
 
-// spikeWindow is the number of preceding steps with which a loss is compared.
-const spikeWindow = 20
-
-// findUsualLoss returns the median loss of the steps before one, or nil if none is recorded.
-func (r *record) findUsualLoss(step ringleader.Step) *Number {
-	end, _ := slices.BinarySearch(r.losses.Steps, step)
-	if end == 0 {
-		return nil
-	}
-	window := slices.Clone(r.losses.Values[max(0, end-spikeWindow):end])
-	slices.Sort(window)
-	return new(Number(window[(len(window)-1)/2]+window[len(window)/2]) / 2)
-}
-
 // chooseStep returns the step to explain, and Explanation.Chosen. asked is 0 without --step.
 func (r *record) chooseStep(asked ringleader.Step) (step ringleader.Step, chosen string, _ error) {
 	last := max(r.completed, r.failedStep)
@@ -106,14 +92,7 @@ func (r *record) chooseStep(asked ringleader.Step) (step ringleader.Step, chosen
 	case divergence.IsDivergence(r.failure):
 		return r.failedStep, chosenAsDivergence, nil
 	}
-	var largest Number
-	for i := 1; i < len(r.losses.Steps); i++ {
-		rise := Number(r.losses.Values[i]) - *r.findUsualLoss(r.losses.Steps[i])
-		if rise > largest {
-			largest = rise
-			step = r.losses.Steps[i]
-		}
-	}
+	step = findLargestSpike(r.losses, 0)
 	if step == 0 {
 		return 0, "", refuse("the run has not diverged, and its recorded loss has no spike; want --step, from 1 to %d", last)
 	}
