@@ -30,3 +30,8 @@ def test_a_version_outside_gets_a_note(
 ) -> None:
     monkeypatch.setattr(numpy, "__version__", version)
     assert any(f"NumPy {version}" in note for note in note_untested()) == is_noted
+
+
+def test_the_readme_installs_a_tested_pytorch() -> None:
+    major, minor = read_minor(TESTED["torch"][2])
+    assert f'"torch<{major}.{minor + 1}"' in (SCRIPTS.parent / "README.md").read_text("utf-8")
