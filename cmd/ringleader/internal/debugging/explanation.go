@@ -167,9 +167,9 @@ func (x *Explanation) printOutcome(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	if x.Noise != nil {
-		fmt.Fprintf(w, "this may be ordinary noise: the loss typically changes by %.3g between nearby steps\n", float64(x.Noise.UsualChange))
-		if x.Noise.ClearerStep > 0 {
-			fmt.Fprintf(w, "a smaller spike stands out more clearly; to explain it, pass --step %d\n", x.Noise.ClearerStep)
+		fmt.Fprintf(w, "this may be ordinary noise, or one of many spikes: nearby steps typically differ by %.3g\n", float64(x.Noise.UsualChange))
+		if other := x.Noise.Clearer; other != nil {
+			fmt.Fprintf(w, "you could also try --step %d, where the loss rises from a median of %s to %s\n", other.Step, other.UsualLoss, other.Loss)
 		}
 	}
 	switch {

@@ -18,12 +18,21 @@ const (
 	// minNoiseSteps is the shortest curve whose noise is measured. In a shorter one, the spike
 	// itself could determine the median.
 	minNoiseSteps = 8
+	// lossResolution is the relative distance between the float32 values that curves store.
+	lossResolution = 0x1p-23
 )
 
 // Noise is a warning that the largest spike does not stand out from the steps around it.
 type Noise struct {
-	UsualChange Number          `json:"usual_change"`
-	ClearerStep ringleader.Step `json:"clearer_step,omitempty"` // the largest spike that stands out
+	UsualChange Number `json:"usual_change"`
+	Clearer     *Spike `json:"clearer,omitempty"` // the largest spike that does stand out
+}
+
+// Spike is a step whose recorded loss exceeds the median of the preceding ones.
+type Spike struct {
+	Step      ringleader.Step `json:"step"`
+	Loss      *Number         `json:"loss"`
+	UsualLoss *Number         `json:"usual_loss"`
 }
 
 // medianOf returns the median of at least one value.
@@ -52,7 +61,8 @@ func measureUsualChange(losses []float64, i int) float64 {
 	for j := first; j < last; j++ {
 		changes = append(changes, math.Abs(losses[j+1]-losses[j]))
 	}
-	return medianOf(changes)
+	rounding := math.Abs(losses[i]) * lossResolution
+	return max(medianOf(changes), rounding)
 }
 
 // findUsualLoss returns the median loss of the steps before one, or nil if none is recorded.
@@ -90,5 +100,9 @@ func checkForNoise(losses curves.Series, largest ringleader.Step) *Noise {
 		return nil
 	}
 	i, _ := slices.BinarySearch(losses.Steps, largest)
-	return &Noise{UsualChange: Number(measureUsualChange(losses.Values, i)), ClearerStep: clearer}
+	noise := &Noise{UsualChange: Number(measureUsualChange(losses.Values, i))}
+	if clearer > 0 {
+		noise.Clearer = &Spike{Step: clearer, Loss: findValue(losses, clearer), UsualLoss: findUsualLoss(losses, clearer)}
+	}
+	return noise
 }

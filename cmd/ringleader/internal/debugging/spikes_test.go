@@ -53,15 +53,27 @@ func TestNoiseGetsAWarning(t *testing.T) {
 			losses := makeLosses(seed, 1000, spikes)
 			x := Explanation{Step: findLargestSpike(losses, 0), Chosen: chosenAsSpike}
 			x.Noise = checkForNoise(losses, x.Step)
-			if x.Noise == nil || x.Noise.ClearerStep != clearer {
+			if x.Noise == nil || (x.Noise.Clearer != nil) != (clearer > 0) {
 				t.Fatalf("seed %d: the warning is %+v; want one with the clearer step %d", seed, x.Noise, clearer)
 			}
 			var text strings.Builder
 			x.printOutcome(&text)
-			hasHint := strings.Contains(text.String(), fmt.Sprint("--step ", clearer))
+			hasHint := strings.Contains(text.String(), fmt.Sprintf("--step %d,", clearer))
 			if !strings.Contains(text.String(), "ordinary noise") || hasHint != (clearer > 0) {
 				t.Errorf("seed %d, clearer step %d: the output is\n%s", seed, clearer, &text)
 			}
 		}
+	}
+}
+
+func TestRoundingIsNoise(t *testing.T) {
+	losses := makeLosses(0, 100, nil)
+	for i := range losses.Values {
+		losses.Values[i] = 1
+	}
+	losses.Values[50] = float64(math.Nextafter32(1, 2))
+	noise := checkForNoise(losses, findLargestSpike(losses, 0))
+	if noise == nil || noise.Clearer != nil {
+		t.Errorf("the warning is %+v; want one without a clearer spike", noise)
 	}
 }
