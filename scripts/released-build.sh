@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-43b9f943222c346f66cbb2e2bf5a69941656ca95}
+commit=${1:-a2736fc41051d2dddb2cf45de6763425636de25f}
 name=${commit:0:8}
 binary=$(realpath -m .cache)/ringleader-$name
 

@@ -33,7 +33,7 @@ spec:
       - name: add
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.10.0
+          image: ringleader:0.11.0
           command: [ringleader]
           args:
             - data
@@ -47,7 +47,7 @@ spec:
       - name: train
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.10.0 # the image of the chart
+          image: ringleader:0.11.0 # the image of the chart
           command: [ringleader]
           args:
             - job
@@ -72,7 +72,7 @@ spec:
       - name: embed
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.10.0
+          image: ringleader:0.11.0
           command: [ringleader]
           args:
             - embed
