@@ -47,6 +47,11 @@ func (g *Group) AllowOnePass(fewest int) {
 	}
 }
 
+// RefuseOnePass keeps this member's machine in the ring, for a reason that OnePass then returns.
+// Unlike AllowOnePass, it needs no agreement: the other members learn of it in their next sum. No
+// operation may be running.
+func (g *Group) RefuseOnePass(reason error) { g.pass.refusal = reason }
+
 // OnePass returns how many bytes of other members this member has added in one pass, and why its
 // machine has returned to the ring, if it has. No operation may be running.
 func (g *Group) OnePass() (added int64, refusal error) { return g.pass.added.Load(), g.pass.refusal }

@@ -140,6 +140,7 @@ func TestOnePassRefused(t *testing.T) {
 		"no region":       func(m passMemory[int64], _ *allreduce.Group, r int) { m.regions[r] = nil },
 		"not mappable":    func(m passMemory[int64], _ *allreduce.Group, r int) { m.regions[r].File = unsealed },
 		"too few members": func(_ passMemory[int64], g *allreduce.Group, _ int) { g.AllowOnePass(each + 1) },
+		"refused":         func(_ passMemory[int64], g *allreduce.Group, _ int) { g.RefuseOnePass(errors.New("refused")) },
 		"not pinned": func(m passMemory[int64], _ *allreduce.Group, r int) {
 			m.windows[r].Pin = func([]byte) (func(), error) { return nil, errors.New("refused") }
 		},

@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/loopback"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -42,6 +43,7 @@ type Config struct {
 	NeedsKernels  bool          // a worker ends if the kernels cannot run on its GPU
 	RaftHeartbeat time.Duration // --raft-heartbeat of the coordinators; 0: the default
 	RingClear     bool          // --ring-encryption off of the coordinators
+	RingTransport string        // --ring-transport of the coordinators; empty: the default
 	Environment   []string      // further variables of the processes, NAME=VALUE
 	// Lab starts the processes as `ringleader lab coordinator` and `ringleader lab worker`. They
 	// can inject faults into themselves.
@@ -173,6 +175,10 @@ func (c *Cluster) startCoordinator(i int) (*Process, error) {
 	}
 	if c.config.RingClear {
 		args = append(args, "--ring-encryption", "off")
+	}
+	// The default is left out, since Program may be a version without the flag.
+	if t := c.config.RingTransport; t != "" && t != ringtransport.Auto {
+		args = append(args, "--ring-transport", t)
 	}
 	p, err := c.startProcess(name, args)
 	if err == nil && c.config.Run != "" {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -43,6 +45,7 @@ type Options struct {
 
 	RaftHeartbeat time.Duration // see Config
 	RingClear     bool          // see Config
+	RingTransport string        // see Config
 	Environment   []string      // see Config
 
 	attempt  *backends.Attempt // of the same command in Dir; nil: none
@@ -66,6 +69,9 @@ func NewPlan(ctx context.Context, opener backends.Opener, o Options, show *progr
 	}
 	if o.Lanes < 0 {
 		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--lanes %d: allowed: at least 1", o.Lanes))
+	}
+	if err := ringtransport.Check(cmp.Or(o.RingTransport, ringtransport.Auto)); err != nil {
+		return nil, exitcode.With(exitcode.Usage, err)
 	}
 	shards := o.Job.What.Shards
 	if o.Workers < 1 || o.Workers > shards {

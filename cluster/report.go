@@ -56,6 +56,8 @@ type Generation struct {
 	FirstStep int64    `json:"first_step"`
 	Reason    string   `json:"reason"`
 	AtSeconds float64  `json:"at_s"` // since the job was submitted
+	// RingTransport is auto or grpc. It is missing if the gang exchanges no gradients.
+	RingTransport string `json:"ring_transport,omitempty"`
 }
 
 // FaultCost is the effect of one fault that a Hook injected.
@@ -102,6 +104,7 @@ func (r *run) summarizeJob() {
 		report.Generations = append(report.Generations,
 			Generation{
 				Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason, AtSeconds: roundTo(max(0, at), 1e3),
+				RingTransport: g.RingTransport,
 			})
 	}
 	report.Seconds = roundTo(time.Since(r.submitted).Seconds(), 1e3)

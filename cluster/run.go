@@ -137,7 +137,7 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	p := r.plan
 	r.cluster, err = New(Config{Dir: filepath.Join(p.Dir, "cluster"), Logs: filepath.Join(p.Dir, "logs"),
 		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat,
-		Lanes: p.Lanes, RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil,
+		Lanes: p.Lanes, RingClear: p.RingClear, RingTransport: p.RingTransport, Environment: p.Environment, Lab: r.hook != nil,
 		OnlyPrograms: p.Job.What.HasProgram(), NeedsKernels: !p.Job.What.HasProgram(), Run: p.Dir})
 	if err != nil {
 		return err

@@ -120,7 +120,7 @@ func (s *drainService) ReportDrained(
 	}
 	undrained, err := l.drained.recordReport(&rpcpb.WorkerInfo{
 		Id: w.Id, Host: w.Host, Device: w.Device, Label: w.Label, Version: w.Version, Programs: w.Programs,
-		Drained: true, RingClear: s.c.cfg.Policy.ClearRing,
+		Drained: true, RingClear: s.c.cfg.Policy.SendsClear(), RingGrpc: s.c.cfg.Policy.GRPCRing,
 	}, s.c.cfg.Now())
 	return &rpcpb.ReportDrainedResponse{Undrained: undrained}, err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -38,6 +39,9 @@ func (l *leadership) describeJob(j *logpb.Job) *rpcpb.JobInfo {
 func describeGeneration(g *logpb.Generation) *rpcpb.GenerationInfo {
 	i := &rpcpb.GenerationInfo{
 		Number: g.Number, FirstStep: g.ResumeStep, Reason: g.Reason, CreatedMs: g.CreatedMs, Members: memberIDs(g),
+	}
+	if state.ExchangesGradients(g) {
+		i.RingTransport = ringtransport.Name(g.RingGrpc)
 	}
 	for _, cause := range history.CausesOf(g.Causes, g.Reason) {
 		i.Causes = append(i.Causes, describeDetail(cause))

@@ -226,6 +226,7 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: logVersion,
 		RingClear: new(s.c.cfg.Policy.ClearRing), KeepEndedMs: new(s.c.cfg.KeepEnded.Milliseconds()), NowMs: s.c.cfg.Now().UnixMilli(),
 		Stores: new(strings.ToValidUTF8(s.c.cfg.Stores, "?")), RaftHeartbeatMs: new(s.c.cfg.Raft.Heartbeat.Milliseconds()),
+		RingGrpc: new(s.c.cfg.Policy.GRPCRing),
 	}
 	for _, n := range servers {
 		out.Coordinators = append(out.Coordinators,
@@ -243,7 +244,8 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 		known, here := public.attached[w.Id]
 		info := &rpcpb.WorkerInfo{
 			Id: w.Id, Address: w.Address, Host: w.Host, Device: w.Device, NumericsClass: w.NumericsClass,
-			Attached: here, Draining: known.draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
+			Attached: here, Draining: known.draining, Label: w.Label,
+			RingClear: s.c.cfg.Policy.SendsClear(), RingGrpc: s.c.cfg.Policy.GRPCRing,
 			Version: known.version, Programs: known.programs, Loading: public.loading[w.Id], Left: public.left[w.Id],
 		}
 		if here {
@@ -251,8 +253,9 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 		}
 		if j := v.GangOf(w.Id); j != nil {
 			info.JobId = j.Id
-			if g := state.Current(j); len(g.Members) > 1 { // a gang of one sends no gradients
+			if g := state.Current(j); state.ExchangesGradients(g) {
 				info.RingClear = g.RingClear
+				info.RingGrpc = g.RingGrpc
 			}
 		}
 		out.Workers = append(out.Workers, info)

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
@@ -46,9 +47,15 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 	}
 	if g.size > 1 && g.protocol >= protocol08 && (machines.HaveLevels() || len(machines) == 1) {
 		g.group.AllowOnePass(g.fewestForOnePass())
+		if g.assign.RingGrpc {
+			g.group.RefuseOnePass(errGRPCRing)
+		}
 	}
 	return nil
 }
+
+// errGRPCRing is why a member refuses the one pass, which reads gradients in shared memory.
+var errGRPCRing = errors.New("--ring-transport grpc shares no memory")
 
 // fewestForOnePass returns the number of members from which on a machine sums faster in one pass
 // than in the ring. A CPU must copy the sum, which a GPU fetches anyway.

@@ -116,7 +116,7 @@ func (g *generation) openLinks(
 		}
 		return nil, nil, err
 	}
-	if grpclink.Path(next) == "stream" {
+	if grpclink.Path(next) == "stream" && !g.assign.RingGrpc {
 		g.agent.cfg.Log.Warn("no bulk connection opens to the next member, so gradients take the slower gRPC stream",
 			"job", g.assign.JobId, "address", g.assign.Members[to].Address)
 	}
@@ -161,6 +161,9 @@ func (g *generation) dialMember(ctx context.Context, level allreduce.Level, to r
 		}
 	}()
 	defer func() { cancel(nil); <-watched }()
+	if g.assign.RingGrpc {
+		return grpclink.DialStream(ctx, conn, g.helloFrom(level, g.rank))
+	}
 	return grpclink.Dial(ctx, conn, g.helloFrom(level, g.rank), g.agent.peers.dialBulk(address))
 }
 

@@ -112,20 +112,54 @@ func Dial(ctx context.Context, conn *grpc.ClientConn, h Hello, bulk DialBulk) (a
 			l.bulkOut = openBulk(ctx, header, bulk, h.Clear)
 		}
 	}
+	call, memory, withdraw := offerMemory(call)
+	defer withdraw()
+	return dialRing(call, conn, h, memory, sendThrough)
+}
+
+// DialStream is like Dial, but the link sends all frames as messages of its stream, even to a
+// member on the same machine. They are encrypted if the connection is, whatever h.Clear says.
+func DialStream(ctx context.Context, conn *grpc.ClientConn, h Hello) (allreduce.Link, error) {
+	keepStream := func(*link, metadata.MD, *sharedMemory) {}
+	return dialRing(h.addMetadata(ctx), conn, h, nil, keepStream)
+}
+
+// dialRing opens a link of a ring. call has the link's metadata.
+func dialRing(
+	call context.Context, conn *grpc.ClientConn, h Hello, offered *sharedMemory, choosePath pathChooser,
+) (allreduce.Link, error) {
 	// WaitForReady waits for a peer that is still starting.
-	l, err := openLink(call, conn, rpcpb.RingService_Ring_FullMethodName, sendThrough, grpc.WaitForReady(true))
+	l, err := openLink(call, conn, rpcpb.RingService_Ring_FullMethodName, offered, choosePath, grpc.WaitForReady(true))
 	if err != nil {
 		return nil, fmt.Errorf("dial %s at %s: %w", h, conn.Target(), err)
 	}
 	return l, nil
 }
 
-// openLink calls a method of the peer and serves the link. ctx limits only the opening. choosePath
-// gets the response header and the memory that both ends share, or nil.
-func openLink(ctx context.Context, conn *grpc.ClientConn, method string, choosePath func(*link, metadata.MD, *sharedMemory), options ...grpc.CallOption) (allreduce.Link, error) {
+// offerMemory creates shared memory, and names it in the metadata of a call. The memory is nil if
+// the system has none. Call withdraw after the peer has answered: it has opened the memory by then,
+// or does not use it.
+func offerMemory(ctx context.Context) (call context.Context, memory *sharedMemory, withdraw func()) {
+	memory, file, name, err := newMemory()
+	if err != nil {
+		return ctx, nil, func() {}
+	}
+	return metadata.AppendToOutgoingContext(ctx, keyMemory, name.String()), memory, func() { file.Close() }
+}
+
+// pathChooser sets the path of a new link's frames. It gets the response header, and the memory
+// that both ends share, or nil.
+type pathChooser func(*link, metadata.MD, *sharedMemory)
+
+// openLink calls a method of the peer and serves the link. ctx limits only the opening. offered is
+// the memory that its metadata names, or nil.
+func openLink(
+	ctx context.Context, conn *grpc.ClientConn, method string, offered *sharedMemory, choosePath pathChooser,
+	options ...grpc.CallOption,
+) (allreduce.Link, error) {
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
-	l, header, memory, err := openStream(life, conn, method, options...)
+	l, header, memory, err := openStream(life, conn, method, offered, options...)
 	if err == nil {
 		choosePath(l, header, memory)
 	}
@@ -152,13 +186,8 @@ func openLink(ctx context.Context, conn *grpc.ClientConn, method string, chooseP
 // openStream calls a method of the peer and creates a link from the stream. It also returns the
 // response header, and the memory that both ends share, or nil.
 func openStream(
-	ctx context.Context, conn *grpc.ClientConn, method string, options ...grpc.CallOption,
+	ctx context.Context, conn *grpc.ClientConn, method string, memory *sharedMemory, options ...grpc.CallOption,
 ) (*link, metadata.MD, *sharedMemory, error) {
-	memory, file, name, err := newMemory()
-	if err == nil {
-		defer file.Close() // the peer has opened it by then, or does not use it
-		ctx = metadata.AppendToOutgoingContext(ctx, keyMemory, name.String())
-	}
 	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method,
 		append(options, callOptions()...)...)
 	if err != nil {

@@ -17,7 +17,9 @@ import (
 // is unreachable. ctx limits only the opening of the link. The connection must outlive the link.
 func DialTransfer(ctx context.Context, conn *grpc.ClientConn, method string) (allreduce.Link, error) {
 	receiveThrough := func(l *link, _ metadata.MD, m *sharedMemory) { l.sharedIn = newFrameQueue(m) }
-	l, err := openLink(ctx, conn, method, receiveThrough)
+	call, memory, withdraw := offerMemory(ctx)
+	defer withdraw()
+	l, err := openLink(call, conn, method, memory, receiveThrough)
 	if err != nil {
 		return nil, fmt.Errorf("open link to %s: %w", conn.Target(), err)
 	}

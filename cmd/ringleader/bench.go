@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/minio"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/lab/bench"
 )
@@ -191,6 +192,7 @@ A round takes as long as its slowest member. CPU time is the total for all membe
 		"TYPE,...: reductions of a job, or float32 as a baseline: "+strings.Join(bench.CodecNames(), ", "))
 	f.StringVar(&o.Path, "path", bench.RingPaths()[0],
 		"NAME: transport: "+strings.Join(bench.RingPaths(), ", ")+" (auto: as workers of one machine)")
+	f.StringVar(&o.RingTransport, "ring-transport", ringtransport.Auto, ringTransportUsage)
 	f.IntVar(&o.Rounds, "rounds", 9, "N: all-reduces to measure, after one to warm up")
 	f.StringSliceVar(&o.Namespaces, "namespaces", nil,
 		"NAME,...: network namespaces of the members, as on machines of their own (needs root)")

@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 )
 
 // coordinatorFlags are the flags of coordinator.
@@ -25,6 +26,7 @@ type coordinatorFlags struct {
 	cluster    clusterFlags
 	join       bool
 	encryption string // of gradients between machines
+	transport  string // of gradients
 	keepEnded  string
 	supervised bool
 	http       httpFlags
@@ -73,11 +75,15 @@ func (c *coordinatorFlags) registerFlags(cmd *cobra.Command) {
 	c.http.registerFlags(f)
 	f.StringVar(&c.encryption, "ring-encryption", "on", "MODE: on or off: whether workers encrypt the gradients that they send to other machines; all coordinators need the same value. "+
 		"Off is for networks where only the cluster can listen and send")
+	f.StringVar(&c.transport, "ring-transport", ringtransport.Auto, ringTransportUsage+"; all coordinators need the same value")
 	addIgnoredInsecure(f)
 	addLogFormat(cmd)
 	registerSupervised(cmd, &c.supervised)
 	c.cluster.registerToken(cmd)
 }
+
+const ringTransportUsage = "MODE: how workers exchange gradients: auto (shared memory within a machine, dedicated TCP connections between machines) " +
+	"or grpc (gRPC streams everywhere, always encrypted between machines). The results are identical"
 
 // makeConfig checks the flags and returns the configuration of the coordinator.
 func (c *coordinatorFlags) makeConfig() (cfg coordinator.Config, err error) {
@@ -108,6 +114,10 @@ func (c *coordinatorFlags) makeConfig() (cfg coordinator.Config, err error) {
 		return cfg, exitcode.With(exitcode.Usage, fmt.Errorf("--ring-encryption %q: allowed: on, off", c.encryption))
 	}
 	cfg.Version, cfg.Policy.ClearRing = version, c.encryption == "off"
+	if err := ringtransport.Check(c.transport); err != nil {
+		return cfg, exitcode.With(exitcode.Usage, err)
+	}
+	cfg.Policy.GRPCRing = c.transport == ringtransport.GRPC
 	if cfg.Stores != "" {
 		cfg.OpenStore = openBelow(cfg.Stores)
 	}

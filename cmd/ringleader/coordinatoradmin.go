@@ -32,8 +32,8 @@ STATE is leads, follows, listens (a follower without a vote yet), waits (not yet
 a member), away (a member that does not answer) or unknown (an address of
 --coordinators that does not answer and is not a member's).
 
-A warning names each coordinator whose --stores, --ring-encryption, --keep-ended or
---raft-heartbeat differs from the leader's.`,
+A warning names each coordinator whose --stores, --ring-encryption, --ring-transport,
+--keep-ended or --raft-heartbeat differs from the leader's.`,
 		Example: "  ringleader coordinator list",
 	}
 	addJSONSwitch(cmd, &asJSON)

@@ -80,7 +80,7 @@ var rareFlags = []string{
 	// worker
 	"id", "cache", "cache-size", "cache-age", "advertise", "program-user", "sandbox", "sandbox-hide", "sandbox-allow", "metrics-password-file",
 	// coordinator
-	"raft-heartbeat", "ring-encryption",
+	"raft-heartbeat", "ring-encryption", "ring-transport",
 	// serve
 	"reload", "queue", "deadline", "drain",
 	// embed

@@ -196,6 +196,9 @@ func printJob(w io.Writer, j api.Job) error {
 			}
 			fmt.Fprintf(t, "rank %d\t%s%s\n", rank, id, speed)
 		}
+		if g.RingTransport != "" {
+			fmt.Fprintf(t, "ring transport\t%s\n", g.RingTransport)
+		}
 	}
 	if best := formatBest(j); best != "" {
 		fmt.Fprintf(t, "best\t%s\n", best)

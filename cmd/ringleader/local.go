@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/lab/chaos"
 )
 
@@ -75,6 +76,7 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 	f.IntVar(&l.Workers, "workers", 1, "N: workers to start")
 	f.IntVar(&l.Coordinators, "coordinators", 1, "N: coordinators to start: 1, 3 or 5")
 	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: as for ringleader worker)")
+	f.StringVar(&l.RingTransport, "ring-transport", ringtransport.Auto, ringTransportUsage)
 	addSetFlag(cmd, &l.set)
 	f.StringVar(&l.start, "start-from", "", startUsage)
 	f.Int64Var(&l.stopAt, "stop-at", 0, "STEP: stop after this step, with a checkpoint")
@@ -105,6 +107,9 @@ func isOutputMerged() bool {
 func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*cluster.Report, error) {
 	if l.stopAt < 0 {
 		return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--stop-at %d: allowed: at least 1", l.stopAt))
+	}
+	if err := ringtransport.Check(l.RingTransport); err != nil {
+		return cluster.NewReport(), exitcode.With(exitcode.Usage, err)
 	}
 	if l.start != "" {
 		if err := appendStart(&l.set, l.start); err != nil {

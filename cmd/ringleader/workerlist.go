@@ -26,11 +26,11 @@ func workerList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		const header = "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tENCRYPTION\tLABELS\tVERSION\tPROGRAMS"
+		const header = "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tENCRYPTION\tLABELS\tVERSION\tPROGRAMS\tTRANSPORT"
 		return printList(out, asJSON, api.DescribeAllWorkers(info), header, func(w api.Worker) string {
 			return strings.Join([]string{
 				w.ID, w.ShownState(), w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.RingEncryption, string(w.Labels),
-				cmp.Or(w.Version, "unknown"), cmp.Or(w.Programs, "unknown"),
+				cmp.Or(w.Version, "unknown"), cmp.Or(w.Programs, "unknown"), w.RingTransport,
 			}, "\t")
 		})
 	})

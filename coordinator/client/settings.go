@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -25,6 +26,9 @@ func CompareSettings(own, other *rpcpb.ClusterResponse) (found []Difference) {
 	if own.RingClear != nil && other.RingClear != nil {
 		modes := map[bool]string{false: "on", true: "off"}
 		compare("--ring-encryption", modes[*own.RingClear], modes[*other.RingClear])
+	}
+	if own.RingGrpc != nil && other.RingGrpc != nil {
+		compare("--ring-transport", ringtransport.Name(*own.RingGrpc), ringtransport.Name(*other.RingGrpc))
 	}
 	if own.KeepEndedMs != nil && other.KeepEndedMs != nil {
 		compare("--keep-ended", formatMillis(*own.KeepEndedMs), formatMillis(*other.KeepEndedMs))

@@ -52,10 +52,7 @@ func (r *reconciler) createGeneration(c *claim, g *logpb.Generation, causes ...h
 	if warning := cmp.Or(r.ringWarning(c, g), loopbackWarning(g)); warning != "" {
 		g.Reason, r.out.Warnings = g.Reason+"; "+warning, append(r.out.Warnings, warning)
 	}
-	// A worker that is too old to split segments always encrypts. Its neighbours must, too.
-	if g.RingClear = r.policy.ClearRing && len(g.Members) > 1 && !g.StoreOnly && g.SplitSegments; g.RingClear {
-		g.Reason += history.ClearRing
-	}
+	r.chooseTransport(g)
 	r.addCommand(&logpb.Command{Command: &logpb.Command_GenerationCreated{GenerationCreated: &logpb.GenerationCreated{JobId: c.Id, Generation: g}}})
 }
 

@@ -40,7 +40,12 @@ type Policy struct {
 	ForgetWorker time.Duration
 	// ClearRing lets gradients travel between machines without encryption.
 	ClearRing bool
+	// GRPCRing sends all gradients in gRPC streams, which ignore ClearRing.
+	GRPCRing bool
 }
+
+// SendsClear reports whether a gang of current workers sends unencrypted gradients.
+func (p Policy) SendsClear() bool { return p.ClearRing && !p.GRPCRing }
 
 // DefaultPolicy returns the waits that the program uses.
 func DefaultPolicy() Policy {
@@ -117,13 +122,14 @@ type Worker struct {
 	PreparedShards []int32
 	Dismissed      bool // the leader has told the draining worker that its state is not needed
 
-	NoPrograms   bool   // the worker refuses jobs with a what.program
-	Limits       Limits // the built-in jobs that it cannot train
-	Probes       bool   // it can probe paths, as versions from 0.8 on can
-	OtherVersion bool   // than the leader's
-	ChoosesStart bool   // it can look for an earlier attempt in a job's store
-	Knows09      bool   // it reads the jobs of version 0.9
-	Accepted     string // the last job for which the worker has prepared without an error
+	NoPrograms    bool   // the worker refuses jobs with a what.program
+	Limits        Limits // the built-in jobs that it cannot train
+	Probes        bool   // it can probe paths, as versions from 0.8 on can
+	OtherVersion  bool   // than the leader's
+	ChoosesStart  bool   // it can look for an earlier attempt in a job's store
+	Knows09       bool   // it reads the jobs of version 0.9
+	KnowsGRPCRing bool   // it can send all gradients in gRPC streams
+	Accepted      string // the last job for which the worker has prepared without an error
 
 	IdleLimit time.Duration // it wants to be dismissed after this long without work; 0: never
 }

@@ -115,3 +115,6 @@ func recordProgress(j *logpb.Job, m *logpb.Mark) error {
 	j.Mark = proto.CloneOf(m)
 	return nil
 }
+
+// ExchangesGradients reports whether the members of a generation send gradients to each other.
+func ExchangesGradients(g *logpb.Generation) bool { return len(g.Members) > 1 && !g.StoreOnly }

@@ -92,6 +92,9 @@ type Generation struct {
 	Reason    string    `json:"reason"`
 	Created   time.Time `json:"created"`
 	Causes    []Cause   `json:"causes,omitempty"` // what Reason says
+	// RingTransport is auto or grpc. It is missing if the gang exchanges no gradients, and if the
+	// coordinators are of an earlier version.
+	RingTransport string `json:"ring_transport,omitempty"`
 }
 
 // Checkpoint is a stored state of a job.
@@ -172,7 +175,7 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 	for _, g := range j.Generations {
 		o.Generations = append(o.Generations, Generation{
 			Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason,
-			Created: timeOfMillis(g.CreatedMs), Causes: describeCauses(g),
+			Created: timeOfMillis(g.CreatedMs), Causes: describeCauses(g), RingTransport: g.RingTransport,
 		})
 	}
 	o.Archived, o.Deleting, o.Kept = j.Archived, j.Deleting, j.Kept

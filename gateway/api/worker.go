@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -34,6 +35,8 @@ type Worker struct {
 	Loading string `json:"loading,omitempty"`
 	// Left says that the worker has stopped in order, as after SIGTERM. Its State is away.
 	Left bool `json:"left,omitempty"`
+	// auto or grpc: how the worker exchanges gradients
+	RingTransport string `json:"ring_transport"`
 }
 
 // Load is what a worker and its programs have used in the last seconds.
@@ -82,7 +85,7 @@ func DescribeWorkers(workers []*rpcpb.WorkerInfo) []Worker {
 		}
 		list = append(list, Worker{
 			w.Id, workerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
-			w.Version, describePrograms(w), w.Drained, describeLoad(w.Load), w.Loading, w.Left,
+			w.Version, describePrograms(w), w.Drained, describeLoad(w.Load), w.Loading, w.Left, ringtransport.Name(w.RingGrpc),
 		})
 	}
 	return list

@@ -170,7 +170,13 @@ func StoringOnKeeper(step int64, worker string) Line {
 const (
 	MixedClasses = "; numerics classes are mixed: the result depends on who computes which shard"
 	ClearRing    = "; gradients between machines are not encrypted (--ring-encryption off)"
+	GRPCRing     = "; gradients travel in gRPC streams (--ring-transport grpc)"
 )
+
+// TooOldForGRPCRing ends the reason of a generation that cannot follow --ring-transport grpc.
+func TooOldForGRPCRing(worker string) string {
+	return fmt.Sprintf("; the ring transport is auto, because worker %s is too old for --ring-transport grpc", worker)
+}
 
 // Loopback is a warning about a member with a loopback address in a gang with other addresses.
 func Loopback(worker, address string) string {

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 )
 
 // AllreduceOptions are the flags of ringleader bench allreduce.
@@ -26,6 +28,8 @@ type AllreduceOptions struct {
 	// Namespaces has a network namespace for each member, so that no memory is shared; empty: all
 	// members are in this one.
 	Namespaces []string
+	// RingTransport is the coordinators' flag that the members follow; empty: the default.
+	RingTransport string
 }
 
 // Transports of a ring's payloads.
@@ -35,7 +39,7 @@ const (
 	pathUnix   = "unix"
 	pathTCP    = "tcp"    // as between machines
 	pathClear  = "plain"  // as between machines of a cluster with --ring-encryption off
-	pathStream = "stream" // TCP in messages of gRPC, as between workers of different versions
+	pathStream = "stream" // TCP in messages of gRPC, as between machines with --ring-transport grpc
 )
 
 // RingPaths returns the transports that MeasureAllreduce knows.
@@ -45,6 +49,10 @@ func RingPaths() []string {
 
 func (o *AllreduceOptions) checkOptions() error {
 	errs := []error{checkChoice("--path", o.Path, RingPaths())}
+	errs = append(errs, ringtransport.Check(cmp.Or(o.RingTransport, ringtransport.Auto)))
+	if o.RingTransport == ringtransport.GRPC && (o.Path == pathMemory || o.Path == pathClear) {
+		errs = append(errs, fmt.Errorf("--path %s with --ring-transport grpc: allowed: auto, unix, tcp, stream", o.Path))
+	}
 	for _, n := range o.Workers {
 		if n < 1 || n > 64 {
 			errs = append(errs, fmt.Errorf("--workers %d: allowed: 1 to 64", n))
@@ -80,7 +88,7 @@ type AllreduceRow struct {
 	Workers int    `json:"workers"`
 	MiB     int    `json:"mib"` // of float32
 	Codec   string `json:"codec"`
-	Path    string `json:"path"` // memory, unix or tcp; none in a ring of one
+	Path    string `json:"path"` // memory, unix, tcp or stream; none in a ring of one
 	Rounds  int    `json:"rounds"`
 	Summary
 	CPU    float64 `json:"cpu_s"`              // of all members, median

@@ -46,6 +46,28 @@ func TestMeasureAllreduce(t *testing.T) {
 	}
 }
 
+// With the transport grpc, members of one machine share no memory, and others open no second
+// connection.
+func TestMeasureAllreduceInStreams(t *testing.T) {
+	for path, want := range map[string]string{pathAuto: pathUnix, pathTCP: pathStream, pathMemory: "", pathClear: ""} {
+		o := AllreduceOptions{
+			Workers: []int{2}, MiB: []int{1}, Codecs: []string{"exact32"}, Rounds: 1,
+			Path: path, RingTransport: "grpc", Member: []string{os.Args[0], "member"},
+		}
+		r, err := MeasureAllreduce(t.Context(), o)
+		switch {
+		case want == "":
+			if err == nil || !strings.Contains(err.Error(), "--path "+path+" with --ring-transport grpc") {
+				t.Errorf("--path %s: %v, expected a refusal", path, err)
+			}
+		case err != nil:
+			t.Errorf("--path %s: %v", path, err)
+		case r.Rows[0].Path != want:
+			t.Errorf("--path %s: frames took the path %s, expected %s", path, r.Rows[0].Path, want)
+		}
+	}
+}
+
 func TestSumError(t *testing.T) {
 	const n, size = 1000, 3
 	x := make([]float32, n)

@@ -171,7 +171,7 @@ func (m *member) joinRing(ctx context.Context, addresses []string) (err error) {
 		err = m.group.ConnectLevels(ctx, machines, open)
 		m.group.AllowFewerFrames()
 	}
-	if machines.HaveLevels() || len(machines) == 1 && m.path == pathMemory {
+	if !m.plan.InStreams && (machines.HaveLevels() || len(machines) == 1 && m.path == pathMemory) {
 		m.group.AllowOnePass(allreduce.FewestWithCopy)
 	}
 	return err
@@ -198,14 +198,15 @@ func (m *member) openLinks(ctx context.Context, address string, incoming grpclin
 		}
 		return m.who.Connect(ctx, raw, identity.Ring, identity.Worker, "")
 	}
-	if m.plan.Path == pathStream {
-		dialBulk = nil
-	}
 	outgoing := incoming
 	outgoing.From = ringleader.Rank(m.plan.Rank)
 	both, ctx := errgroup.WithContext(ctx)
 	both.Go(func() (err error) {
-		next, err = grpclink.Dial(ctx, conn, outgoing, dialBulk)
+		if m.plan.InStreams {
+			next, err = grpclink.DialStream(ctx, conn, outgoing)
+		} else {
+			next, err = grpclink.Dial(ctx, conn, outgoing, dialBulk)
+		}
 		return err
 	})
 	both.Go(func() (err error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/internal/stats"
 )
 
@@ -18,6 +19,7 @@ type memberPlan struct {
 	Rounds     int
 	Key        string
 	Remote     bool // the members are in network namespaces of their own
+	InStreams  bool // all frames are messages of gRPC
 }
 
 // memberHello is the first message of a member.
@@ -51,6 +53,7 @@ func (o *AllreduceOptions) measureRing(ctx context.Context, n int) (rows []Allre
 		}
 		members = append(members, m)
 		plan := memberPlan{Rank: rank, Size: n, MiB: o.MiB, Codecs: o.Codecs, Path: o.Path, Rounds: o.Rounds, Key: key, Remote: len(o.Namespaces) > 0}
+		plan.InStreams = o.RingTransport == ringtransport.GRPC || o.Path == pathStream
 		var hello memberHello
 		if err := errors.Join(m.in.Encode(plan), m.out.Decode(&hello)); err != nil {
 			return nil, fmt.Errorf("start member %d: %w", rank, err)

@@ -30,6 +30,8 @@ type Options struct {
 	Dir  string // new, empty, or made by an earlier demo; then Run empties the directory first
 	Seed uint64 // of the job
 	Set  []string
+	// RingTransport is that of the run with faults; empty: the default.
+	RingTransport string
 
 	Program string    // command line of this program, for the summary
 	Out     io.Writer // receives the headings and the summary
@@ -123,7 +125,11 @@ func (o *Options) runWithFaults(ctx context.Context, opener backends.Opener, spe
 		fmt.Sprintf("join:worker@%d", third+max(third/4, 1)),
 		fmt.Sprintf("kill:leader@%d", 2*third),
 	}
-	return chaos.RunFaults(ctx, opener, cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: coordinators, Workers: workers, LivePage: true}, faults, o.Display())
+	run := cluster.Options{
+		Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: coordinators, Workers: workers, LivePage: true,
+		RingTransport: o.RingTransport,
+	}
+	return chaos.RunFaults(ctx, opener, run, faults, o.Display())
 }
 
 // checkResult returns an error if the demo did not show what it promises.

@@ -43,7 +43,7 @@ func RunProgram(ctx context.Context, opener backends.Opener, o Options) (report 
 	}
 	half := int64(spec.LastStep()) / 2
 	o.printHeading("training on 2 workers; one will be killed at step %d", half)
-	run := cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: 1, Workers: 2, Notes: m.Notes()}
+	run := cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: 1, Workers: 2, Notes: m.Notes(), RingTransport: o.RingTransport}
 	if report.Faulted, err = chaos.RunFaults(ctx, opener, run, []string{fmt.Sprintf("kill:worker:1@%d", half)}, o.Display()); err != nil {
 		return report, err
 	}

@@ -145,7 +145,9 @@ type Generation struct {
 	Causes        []*Detail              `protobuf:"bytes,16,rep,name=causes,proto3" json:"causes,omitempty"`                                     // what the reason says; earlier versions set none
 	Doubted       []int32                `protobuf:"varint,17,rep,packed,name=doubted,proto3" json:"doubted,omitempty"`                           // ascending ranks whose state of this generation is given to no one
 	// Ranks that bring a state which does not count, and drop it. Invariant: they are no holders.
-	Discards      []int32 `protobuf:"varint,18,rep,packed,name=discards,proto3" json:"discards,omitempty"`
+	Discards []int32 `protobuf:"varint,18,rep,packed,name=discards,proto3" json:"discards,omitempty"`
+	// All gradients travel in gRPC streams. No rule of the log reads it, so it needs no log version.
+	RingGrpc      bool `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +306,13 @@ func (x *Generation) GetDiscards() []int32 {
 		return x.Discards
 	}
 	return nil
+}
+
+func (x *Generation) GetRingGrpc() bool {
+	if x != nil {
+		return x.RingGrpc
+	}
+	return false
 }
 
 // Member is a worker's place in a generation.
@@ -918,7 +927,7 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\xcd\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\xeb\x04\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
@@ -945,7 +954,8 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\x0esplit_segments\x18\x0f \x01(\bR\rsplitSegments\x121\n" +
 	"\x06causes\x18\x10 \x03(\v2\x19.ringleader.log.v1.DetailR\x06causes\x12\x18\n" +
 	"\adoubted\x18\x11 \x03(\x05R\adoubted\x12\x1a\n" +
-	"\bdiscards\x18\x12 \x03(\x05R\bdiscards\"y\n" +
+	"\bdiscards\x18\x12 \x03(\x05R\bdiscards\x12\x1c\n" +
+	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpc\"y\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +

@@ -524,13 +524,16 @@ func (x *Metric) GetGuessed() bool {
 
 // GenerationInfo is one membership of the gang.
 type GenerationInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Members       []string               `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`                       // worker ids by rank
-	FirstStep     int64                  `protobuf:"varint,3,opt,name=first_step,json=firstStep,proto3" json:"first_step,omitempty"` // completed steps when the generation began
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Causes        []*Detail              `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"` // what the reason says; earlier versions send none
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Number    uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Members   []string               `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`                       // worker ids by rank
+	FirstStep int64                  `protobuf:"varint,3,opt,name=first_step,json=firstStep,proto3" json:"first_step,omitempty"` // completed steps when the generation began
+	Reason    string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	CreatedMs int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Causes    []*Detail              `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"` // what the reason says; earlier versions send none
+	// How the members exchange gradients: auto or grpc. Empty if they exchange none, and before
+	// version 0.11.
+	RingTransport string `protobuf:"bytes,130,opt,name=ring_transport,json=ringTransport,proto3" json:"ring_transport,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -605,6 +608,13 @@ func (x *GenerationInfo) GetCauses() []*Detail {
 		return x.Causes
 	}
 	return nil
+}
+
+func (x *GenerationInfo) GetRingTransport() string {
+	if x != nil {
+		return x.RingTransport
+	}
+	return ""
 }
 
 type CheckpointInfo struct {
@@ -2605,7 +2615,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\bR\x06lowest\x12\x18\n" +
-	"\aguessed\x18\x03 \x01(\bR\aguessed\"\xcb\x01\n" +
+	"\aguessed\x18\x03 \x01(\bR\aguessed\"\xf3\x01\n" +
 	"\x0eGenerationInfo\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x1d\n" +
@@ -2614,7 +2624,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x121\n" +
-	"\x06causes\x18\x06 \x03(\v2\x19.ringleader.rpc.v1.DetailR\x06causes\"\xe9\x01\n" +
+	"\x06causes\x18\x06 \x03(\v2\x19.ringleader.rpc.v1.DetailR\x06causes\x12&\n" +
+	"\x0ering_transport\x18\x82\x01 \x01(\tR\rringTransport\"\xe9\x01\n" +
 	"\x0eCheckpointInfo\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x1c\n" +
 	"\tdirectory\x18\x02 \x01(\tR\tdirectory\x12!\n" +

@@ -186,6 +186,7 @@ type ClusterResponse struct {
 	NowMs           int64         `protobuf:"varint,13,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`                                        // the coordinator's clock; set with keep_ended_ms
 	Stores          *string       `protobuf:"bytes,110,opt,name=stores,proto3,oneof" json:"stores,omitempty"`                                             // flag --stores; absent before version 0.10
 	RaftHeartbeatMs *int64        `protobuf:"varint,111,opt,name=raft_heartbeat_ms,json=raftHeartbeatMs,proto3,oneof" json:"raft_heartbeat_ms,omitempty"` // flag --raft-heartbeat; absent before version 0.10
+	RingGrpc        *bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3,oneof" json:"ring_grpc,omitempty"`                        // flag --ring-transport is grpc; absent before version 0.11
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -325,6 +326,13 @@ func (x *ClusterResponse) GetRaftHeartbeatMs() int64 {
 	return 0
 }
 
+func (x *ClusterResponse) GetRingGrpc() bool {
+	if x != nil && x.RingGrpc != nil {
+		return *x.RingGrpc
+	}
+	return false
+}
+
 type CoordinatorInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -398,13 +406,16 @@ type WorkerInfo struct {
 	Label         map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	// The worker's gang sends gradients between machines without encryption. For a worker in no gang, or
 	// in a gang of one: the coordinators allow that.
-	RingClear     bool   `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
-	Version       string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`          // of the worker's program; empty if it is away or does not say
-	Programs      *bool  `protobuf:"varint,12,opt,name=programs,proto3,oneof" json:"programs,omitempty"` // the worker runs programs; absent if it is away or does not say
-	Drained       bool   `protobuf:"varint,13,opt,name=drained,proto3" json:"drained,omitempty"`         // the worker waits for UndrainWorker
-	Load          *Load  `protobuf:"bytes,14,opt,name=load,proto3" json:"load,omitempty"`                // absent if the worker is away or does not say
-	Loading       string `protobuf:"bytes,100,opt,name=loading,proto3" json:"loading,omitempty"`         // the job whose environment, data or state the worker is loading
-	Left          bool   `protobuf:"varint,110,opt,name=left,proto3" json:"left,omitempty"`              // the worker is not attached, and has told this leader that it would stop
+	RingClear bool   `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
+	Version   string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`          // of the worker's program; empty if it is away or does not say
+	Programs  *bool  `protobuf:"varint,12,opt,name=programs,proto3,oneof" json:"programs,omitempty"` // the worker runs programs; absent if it is away or does not say
+	Drained   bool   `protobuf:"varint,13,opt,name=drained,proto3" json:"drained,omitempty"`         // the worker waits for UndrainWorker
+	Load      *Load  `protobuf:"bytes,14,opt,name=load,proto3" json:"load,omitempty"`                // absent if the worker is away or does not say
+	Loading   string `protobuf:"bytes,100,opt,name=loading,proto3" json:"loading,omitempty"`         // the job whose environment, data or state the worker is loading
+	Left      bool   `protobuf:"varint,110,opt,name=left,proto3" json:"left,omitempty"`              // the worker is not attached, and has told this leader that it would stop
+	// The worker's gang sends all gradients in gRPC streams. For a worker in no gang, or in a gang of
+	// one: the coordinators ask for that.
+	RingGrpc      bool `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -547,6 +558,13 @@ func (x *WorkerInfo) GetLoading() string {
 func (x *WorkerInfo) GetLeft() bool {
 	if x != nil {
 		return x.Left
+	}
+	return false
+}
+
+func (x *WorkerInfo) GetRingGrpc() bool {
+	if x != nil {
+		return x.RingGrpc
 	}
 	return false
 }
@@ -1494,6 +1512,7 @@ type Register struct {
 	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`                                        // the worker knows Prepare.start
 	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"`                             // the worker wants a Dismiss after this long without work; 0: never
 	Knows09        bool                   `protobuf:"varint,94,opt,name=knows09,proto3" json:"knows09,omitempty"`                                                                      // the worker reads the jobs of version 0.9
+	KnowsRingGrpc  bool                   `protobuf:"varint,130,opt,name=knows_ring_grpc,json=knowsRingGrpc,proto3" json:"knows_ring_grpc,omitempty"`                                  // the worker knows Assign.ring_grpc
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1650,6 +1669,13 @@ func (x *Register) GetExitWhenIdleMs() int64 {
 func (x *Register) GetKnows09() bool {
 	if x != nil {
 		return x.Knows09
+	}
+	return false
+}
+
+func (x *Register) GetKnowsRingGrpc() bool {
+	if x != nil {
+		return x.KnowsRingGrpc
 	}
 	return false
 }
@@ -2746,8 +2772,11 @@ type Assign struct {
 	Unevaluated *CheckpointInfo   `protobuf:"bytes,32,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`                 // whose evaluation a stop has abandoned; rank 0 repeats it
 	Unscored    []*CheckpointInfo `protobuf:"bytes,40,rep,name=unscored,proto3" json:"unscored,omitempty"`                       // all checkpoints that keep_best must rank, and that lack an evaluation
 	// Workers that left without a leader may have stored checkpoints after this step. Absent: none have.
-	SeekAfter     *int64 `protobuf:"varint,41,opt,name=seek_after,json=seekAfter,proto3,oneof" json:"seek_after,omitempty"`
-	Origin        []byte `protobuf:"bytes,90,opt,name=origin,proto3" json:"origin,omitempty"` // origin.json for the job's checkpoints; empty: they get none
+	SeekAfter *int64 `protobuf:"varint,41,opt,name=seek_after,json=seekAfter,proto3,oneof" json:"seek_after,omitempty"`
+	Origin    []byte `protobuf:"bytes,90,opt,name=origin,proto3" json:"origin,omitempty"` // origin.json for the job's checkpoints; empty: they get none
+	// The member sends all gradients in gRPC streams. A ring also works if its members differ in this,
+	// as they can after a coordinator of an earlier version has become the leader.
+	RingGrpc      bool `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2934,6 +2963,13 @@ func (x *Assign) GetOrigin() []byte {
 		return x.Origin
 	}
 	return nil
+}
+
+func (x *Assign) GetRingGrpc() bool {
+	if x != nil {
+		return x.RingGrpc
+	}
+	return false
 }
 
 type Member struct {
@@ -3681,7 +3717,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
-	"\x0eClusterRequest\"\x9f\x05\n" +
+	"\x0eClusterRequest\"\xd0\x05\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3700,15 +3736,18 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\rkeep_ended_ms\x18\f \x01(\x03H\x01R\vkeepEndedMs\x88\x01\x01\x12\x15\n" +
 	"\x06now_ms\x18\r \x01(\x03R\x05nowMs\x12\x1b\n" +
 	"\x06stores\x18n \x01(\tH\x02R\x06stores\x88\x01\x01\x12/\n" +
-	"\x11raft_heartbeat_ms\x18o \x01(\x03H\x03R\x0fraftHeartbeatMs\x88\x01\x01B\r\n" +
+	"\x11raft_heartbeat_ms\x18o \x01(\x03H\x03R\x0fraftHeartbeatMs\x88\x01\x01\x12!\n" +
+	"\tring_grpc\x18\x82\x01 \x01(\bH\x04R\bringGrpc\x88\x01\x01B\r\n" +
 	"\v_ring_clearB\x10\n" +
 	"\x0e_keep_ended_msB\t\n" +
 	"\a_storesB\x14\n" +
-	"\x12_raft_heartbeat_ms\"Q\n" +
+	"\x12_raft_heartbeat_msB\f\n" +
+	"\n" +
+	"_ring_grpc\"Q\n" +
 	"\x0fCoordinatorInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xae\x04\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xcc\x04\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3728,7 +3767,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\adrained\x18\r \x01(\bR\adrained\x12+\n" +
 	"\x04load\x18\x0e \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\x12\x18\n" +
 	"\aloading\x18d \x01(\tR\aloading\x12\x12\n" +
-	"\x04left\x18n \x01(\bR\x04left\x1a8\n" +
+	"\x04left\x18n \x01(\bR\x04left\x12\x1c\n" +
+	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpc\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3787,7 +3827,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaiting\x123\n" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
 	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoadB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xd3\x05\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xfc\x05\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3808,7 +3848,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06probes\x18Q \x01(\bR\x06probes\x12#\n" +
 	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x12)\n" +
 	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x12\x18\n" +
-	"\aknows09\x18^ \x01(\bR\aknows09\x1a8\n" +
+	"\aknows09\x18^ \x01(\bR\aknows09\x12'\n" +
+	"\x0fknows_ring_grpc\x18\x82\x01 \x01(\bR\rknowsRingGrpc\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3915,7 +3956,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
 	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
-	"\tdismisses\x18d \x01(\bR\tdismisses\"\xa2\x06\n" +
+	"\tdismisses\x18d \x01(\bR\tdismisses\"\xc0\x06\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3947,7 +3988,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\bunscored\x18( \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\bunscored\x12\"\n" +
 	"\n" +
 	"seek_after\x18) \x01(\x03H\x00R\tseekAfter\x88\x01\x01\x12\x16\n" +
-	"\x06origin\x18Z \x01(\fR\x06originB\r\n" +
+	"\x06origin\x18Z \x01(\fR\x06origin\x12\x1c\n" +
+	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpcB\r\n" +
 	"\v_seek_after\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +

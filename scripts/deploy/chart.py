@@ -38,7 +38,7 @@ GPUS = {
 }
 ALL = {
     "token": {"existingSecret": "mine", "existingWorkerSecret": "of-workers"},
-    "coordinator": POD | {"replicas": 1, "stores": "s3://bucket/jobs"},
+    "coordinator": POD | {"replicas": 1, "stores": "s3://bucket/jobs", "ringTransport": "grpc"},
     "workers": {"gpu": POD | GPUS},
     "workerEnvFrom": [{"secretRef": {"name": "s3"}}],
     "networkPolicy": {"clients": [CLIENT], "workerEgress": [STORE]},
@@ -123,6 +123,7 @@ def check_all_values() -> None:
             got = fields["args" if name == "extraArgs" else name]
             assert (got[-1:] if isinstance(want, list) else got) == want, name
     assert "--stores=s3://bucket/jobs" in coordinators["containers"][0]["args"]
+    assert "--ring-transport=grpc" in coordinators["containers"][0]["args"]
     assert workers["runtimeClassName"] == "nvidia"
     assert "mine" not in yaml.safe_dump(workers), "the cluster's key reaches the nodes of workers"
     for worker in workers["containers"]:  # each has one GPU, which it sees as number 0

@@ -11,6 +11,7 @@ token:
 coordinator:
   replicas: 3             # 1, 3 or 5; do not change the number after the installation
   stores: ""              # --stores, such as s3://bucket/jobs. Projects, and users who have only a token, need it
+  ringTransport: auto     # --ring-transport: auto, or grpc for all gradients in gRPC streams
   http:
     enabled: true         # API, pages and metrics on the port "http" (7680), with TLS, for callers with a token
     existingSecret: ""    # a Secret with tls.crt and tls.key. Default: the chart makes RELEASE-http, with ca.crt too

@@ -64,6 +64,9 @@ spec:
             {{- with .Values.coordinator.stores }}
             - {{ printf "--stores=%s" . | quote }}
             {{- end }}
+            {{- if eq (toString .Values.coordinator.ringTransport) "grpc" }}
+            - --ring-transport=grpc
+            {{- end }}
             {{- if $httpSecret }}
             - --http=:7680
             - --tls-cert=/tls/tls.crt

@@ -1,0 +1,50 @@
+package schedule
+
+import (
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/history"
+)
+
+func TestChooseTransport(t *testing.T) {
+	tooOld := history.TooOldForGRPCRing("w00001")
+	for name, tc := range map[string]struct {
+		grpc, clear, oldMember, alone, stores bool
+
+		wantGRPC, wantClear bool
+		wantReason          string
+	}{
+		"the default":                  {},
+		"the default with an old one":  {oldMember: true},
+		"grpc":                         {grpc: true, wantGRPC: true, wantReason: history.GRPCRing},
+		"grpc encrypts all the same":   {grpc: true, clear: true, wantGRPC: true, wantReason: history.GRPCRing},
+		"an old member":                {grpc: true, oldMember: true, wantReason: tooOld},
+		"an old member, no encryption": {grpc: true, clear: true, oldMember: true, wantClear: true, wantReason: tooOld + history.ClearRing},
+		"a gang of one":                {grpc: true, alone: true},
+		"a gang that only stores":      {grpc: true, stores: true},
+	} {
+		c := newLargeCluster(t, gangSize, 0, 0)
+		members := []string{"w00000", "w00001"}
+		for _, id := range members {
+			c.v.State.Worker(id).SplitsSegments = true
+			w := c.v.Workers[id]
+			w.KnowsGRPCRing = !tc.oldMember || id == "w00000"
+			c.v.Workers[id] = w
+		}
+		if tc.alone {
+			members = members[:1]
+		}
+		policy := DefaultPolicy()
+		policy.GRPCRing = tc.grpc
+		policy.ClearRing = tc.clear
+		r := &reconciler{cluster: &cluster{v: c.v, policy: policy}}
+		own := &claim{Job: c.v.State.Job("running00000"), share: &share{}}
+		g := r.newGeneration(own, members)
+		g.StoreOnly = tc.stores
+		r.createGeneration(own, g)
+		if g.RingGrpc != tc.wantGRPC || g.RingClear != tc.wantClear || g.Reason != tc.wantReason {
+			t.Errorf("%s: grpc %t, clear %t, reason %q; expected %t, %t, %q",
+				name, g.RingGrpc, g.RingClear, g.Reason, tc.wantGRPC, tc.wantClear, tc.wantReason)
+		}
+	}
+}
