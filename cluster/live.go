@@ -18,7 +18,7 @@ func (r *run) serveLivePage(ctx context.Context) (stop func()) {
 		r.show.Note(err.Error())
 		return func() {}
 	}
-	l, url, err := weblisten.Listen("page of the run", "127.0.0.1:0", "", "")
+	l, url, err := weblisten.Listen("page of the run", "127.0.0.1:0", nil)
 	if err != nil {
 		r.show.Note(err.Error())
 		return func() {}

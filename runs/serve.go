@@ -53,7 +53,7 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 	if err := o.Score.check(); err != nil {
 		return err
 	}
-	l, password, err := openServer(&o)
+	l, password, err := openServer(&o, log)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func parseWeights(text string, labels []string) ([]float64, error) {
 
 // openServer checks the flags of the server and opens its port. Other machines can reach the server
 // only with TLS and a password.
-func openServer(o *ServeOptions) (l net.Listener, password string, err error) {
+func openServer(o *ServeOptions, log *slog.Logger) (l net.Listener, password string, err error) {
 	usage := func(format string, args ...any) error {
 		return exitcode.With(exitcode.Usage, fmt.Errorf(format, args...))
 	}
@@ -178,6 +178,6 @@ func openServer(o *ServeOptions) (l net.Listener, password string, err error) {
 	if password, err = weblisten.ReadPassword("--password-file", o.Password); err != nil {
 		return nil, "", err
 	}
-	l, o.url, err = weblisten.Listen("--listen", o.Listen, o.Cert, o.Key)
+	l, o.url, err = weblisten.Listen("--listen", o.Listen, &weblisten.TLS{Cert: o.Cert, Key: o.Key, Log: log})
 	return l, password, err
 }

@@ -22,7 +22,7 @@ type httpFlags struct{ address, cert, key string }
 
 func (h *httpFlags) registerFlags(f *pflag.FlagSet) {
 	f.StringVar(&h.address, "http", "", "HOST:PORT: address of an HTTP server with the API, metrics and pages, for callers with a token (default: none)")
-	f.StringVar(&h.cert, "tls-cert", "", "FILE: certificate of --http, as PEM")
+	f.StringVar(&h.cert, "tls-cert", "", "FILE: certificate of --http, as PEM; a renewed one is used without a restart")
 	f.StringVar(&h.key, "tls-key", "", "FILE: key of the certificate, as PEM")
 }
 
@@ -58,7 +58,7 @@ func (h *httpFlags) serveGateway(ctx context.Context, node *coordinator.Coordina
 		context.AfterFunc(ctx, func() { served <- nil })
 		return served, nil
 	}
-	l, url, err := weblisten.Listen("--http", h.address, h.cert, h.key)
+	l, url, err := weblisten.Listen("--http", h.address, &weblisten.TLS{Cert: h.cert, Key: h.key, Log: log})
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ The server ends with the command. For a whole team, see coordinator --http.`,
 			if err != nil || !loopback.IsHost(host) {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--listen %q: want HOST:PORT of the loopback, such as 127.0.0.1:7680; for other machines, see coordinator --http", listen))
 			}
-			l, url, err := weblisten.Listen("--listen", listen, "", "")
+			l, url, err := weblisten.Listen("--listen", listen, nil)
 			if err != nil {
 				return err
 			}

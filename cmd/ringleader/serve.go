@@ -59,7 +59,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.IntVar(&o.Queue, "queue", 256, "N: waiting requests; further ones get status 429")
 	f.DurationVar(&o.Deadline, "deadline", time.Second, "DURATION: a request without an answer by then gets status 504")
 	f.DurationVar(&o.Drain, "drain", time.Second, "DURATION: after SIGTERM, answer new requests for this long, until clients and load balancers use other servers")
-	f.StringVar(&o.Cert, "tls-cert", "", "FILE: certificate of the server, as PEM")
+	f.StringVar(&o.Cert, "tls-cert", "", "FILE: certificate of the server, as PEM; a renewed one is used without a restart")
 	f.StringVar(&o.Key, "tls-key", "", "FILE: key of the certificate, as PEM")
 	f.StringVar(&o.Password, "password-file", "", "FILE: a password that clients must send (HTTP basic authentication)")
 	f.StringVar(&o.Embeddings, "embeddings", "", "URL: take the items and the score from the --out of embed, for the same model, data and time (default: compute them)")

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -13,21 +14,27 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
-// Listen opens an address (HOST:PORT) and returns the URL of the server. cert and key are PEM
-// files; without them, the server speaks plain HTTP. flag names the address in errors.
-func Listen(flag, address, cert, key string) (_ net.Listener, url string, err error) {
+// TLS names the PEM files of a server's certificate. The server follows later changes of the files.
+type TLS struct {
+	Cert, Key string
+	Log       *slog.Logger // hears of each change
+}
+
+// Listen opens an address (HOST:PORT) and returns the URL of the server. If files is nil or names
+// no certificate, the server speaks plain HTTP. flag names the address in errors.
+func Listen(flag, address string, files *TLS) (_ net.Listener, url string, err error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, "", exitcode.With(exitcode.Input, fmt.Errorf("%s: %w", flag, err))
 	}
-	if cert == "" {
+	if files == nil || files.Cert == "" {
 		return l, "http://" + l.Addr().String() + "/", nil
 	}
-	pair, err := tls.LoadX509KeyPair(cert, key)
+	certificate, err := openCertificateFiles(files.Cert, files.Key, files.Log)
 	if err != nil {
 		return nil, "", errors.Join(exitcode.With(exitcode.Input, fmt.Errorf("--tls-cert, --tls-key: %w", err)), l.Close())
 	}
-	config := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}}
+	config := &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate.getCertificate, NextProtos: []string{"h2", "http/1.1"}}
 	return tls.NewListener(l, config), "https://" + l.Addr().String() + "/", nil
 }
 
