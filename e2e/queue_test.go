@@ -1,11 +1,14 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/cluster"
 )
 
 // TestQueues: a job waits for the limit of its queue, and bad queues get a clear answer.
@@ -29,8 +32,8 @@ func TestQueues(t *testing.T) {
 		{[]string{"queue", "set", "default", "--limit", "cpu=1"}, 3, "takes no settings"},
 		{[]string{"queue", "delete", "ads", "--dry-run"}, 3, "ringleader: delete queue ads: not found"},
 		{[]string{"queue", "delete", "ads"}, 3, "ringleader: delete queue ads: not found"},
-		{[]string{"queue", "set", "ads", "--limit", "cpu=1", "--weight", "2"}, 0, ""},
-		{[]string{"queue", "set", "ads", "--guarantee", "cpu=1"}, 0, ""},
+		{[]string{"queue", "set", "ads", "--limit", "cpu=1", "--weight", "2"}, 0, "note: created queue ads"},
+		{[]string{"queue", "set", "ads", "--guarantee", "cpu=1"}, 0, "note: queue ads: set the cpu guarantee to 1"},
 		{[]string{"job", "submit", file, "--key", "k", "--set", "how.queue=ads", "--set", "how.workers.min=2"}, 0, "job-"},
 		{[]string{"job", "show", "k"}, 0, "waiting: min 2 workers with cpu, and queue ads has 0 of its limit of 1"},
 		{[]string{"queue", "delete", "ads", "--dry-run"}, 3, "has not ended"},
@@ -51,6 +54,25 @@ func TestQueues(t *testing.T) {
 			t.Errorf("%s: exit code %d: %s", flag, code, out)
 		}
 	}
+}
+
+// A lower limit leaves a running job its workers, and the command says so on standard error.
+func TestQueueSetReportsJobsAboveTheLimit(t *testing.T) {
+	t.Parallel()
+	d := startCoordinator(t, "--stores", t.TempDir())
+	d.startWorker("w0", "cpu")
+	d.startWorker("w1", "cpu")
+	run := func(args ...string) string { t.Helper(); return mustRun(t, append(args, d.flags...)...) }
+	run("queue", "set", "ads")
+	run("job", "submit", writeJob(t, 1_000_000), "--key", "k", "--set", "how.queue=ads", "--set", "how.workers.min=2")
+	noError(t, cluster.Poll(t.Context(), limit, "the job has its workers", func(context.Context) (bool, error) {
+		return strings.Contains(run("queue", "list"), "cpu: 2"), nil
+	}))
+	stdout, stderr, err := runProgram(t, append([]string{"queue", "set", "ads", "--limit", "cpu=1"}, d.flags...)...)
+	if err != nil || stdout != "" || !strings.Contains(stderr, "keep their 2 cpu workers, although the limit is 1") {
+		t.Errorf("queue set: %v\nstandard output: %s\nstandard error: %s", err, stdout, stderr)
+	}
+	run("job", "cancel", "k")
 }
 
 // TestLabels: a job waits for a worker with its labels.

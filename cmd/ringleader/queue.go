@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
@@ -33,7 +34,10 @@ func queueSet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create or change a queue",
 		Long: `
-Settings that you omit keep their values. To remove a guarantee or limit, set it to 0.`,
+Settings that you omit keep their values. To remove a guarantee or limit, set it to 0.
+The command reports each change on standard error.
+
+A lower limit does not shrink running jobs.`,
 		Example: "  ringleader queue set ads --guarantee cuda=8 --limit cuda=32 --weight 2\n  ringleader queue set ads --share",
 	}
 	f := cmd.Flags()
@@ -48,9 +52,13 @@ Settings that you omit keep their values. To remove a guarantee or limit, set it
 		return errors.Join(checkQuotas("guarantee", guarantee), checkQuotas("limit", limit))
 	}
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, args []string, _ io.Writer) error {
-		q, err := findQueue(ctx, cl, args[0])
+		before, err := findQueue(ctx, cl, args[0])
 		if err != nil {
 			return err
+		}
+		q := newQueueSettings(args[0])
+		if before != nil {
+			q = proto.CloneOf(before)
 		}
 		for device, n := range guarantee {
 			quotaOf(q, device).Guarantee = int32(n)
@@ -64,14 +72,26 @@ Settings that you omit keep their values. To remove a guarantee or limit, set it
 		if f.Changed("share") {
 			q.Share = share
 		}
-		if err := cl.SetQueue(ctx, q); err != nil || !share {
+		if err := cl.SetQueue(ctx, q); err != nil {
 			return err
 		}
-		if q, err = findQueue(ctx, cl, q.Name); err == nil && !q.Share {
-			err = exitcode.With(exitcode.Input, errors.New("--share: the leader is of a version that cannot do this; upgrade the coordinators"))
+		if share {
+			if err := checkSharing(ctx, cl, q.Name); err != nil {
+				return err
+			}
 		}
-		return err
+		printNotes(cmd.ErrOrStderr(), describeQueueChange(before, q))
+		return nil
 	})
+}
+
+// checkSharing returns an error if the leader has ignored --share.
+func checkSharing(ctx context.Context, cl *client.Client, name string) error {
+	q, err := findQueue(ctx, cl, name)
+	if err == nil && !q.GetShare() {
+		err = exitcode.With(exitcode.Input, errors.New("--share: the leader is of a version that cannot do this; upgrade the coordinators"))
+	}
+	return err
 }
 
 func checkQuotas(flag string, workers map[string]int) error {
@@ -83,7 +103,7 @@ func checkQuotas(flag string, workers map[string]int) error {
 	return nil
 }
 
-// findQueue returns the queue with this name, or a new one.
+// findQueue returns the queue with this name, or nil.
 func findQueue(ctx context.Context, cl *client.Client, name string) (*rpcpb.Queue, error) {
 	queues, err := cl.ListQueues(ctx)
 	if err != nil {
@@ -92,8 +112,11 @@ func findQueue(ctx context.Context, cl *client.Client, name string) (*rpcpb.Queu
 	if i := slices.IndexFunc(queues, func(q *rpcpb.Queue) bool { return q.Name == name }); i >= 0 && name != "" {
 		return queues[i], nil
 	}
-	return &rpcpb.Queue{Name: name, Weight: 1}, nil
+	return nil, nil
 }
+
+// newQueueSettings returns a queue with the default settings.
+func newQueueSettings(name string) *rpcpb.Queue { return &rpcpb.Queue{Name: name, Weight: 1} }
 
 func quotaOf(q *rpcpb.Queue, device string) *rpcpb.Quota {
 	if i := slices.IndexFunc(q.Quotas, func(x *rpcpb.Quota) bool { return x.Device == device }); i >= 0 {
