@@ -47,6 +47,18 @@ func TestDemandAddsUpThePools(t *testing.T) {
 	})
 }
 
+func TestPoolsWithEqualNamesAddUp(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		east := map[string]string{"pool": "slurm", "pool-id": "east"}
+		west := map[string]string{"pool": "slurm", "pool-id": "west"}
+		two := new(int32(2))
+		c.submitJob("", newSpec(t, workerRange(4, 4)))
+		c.wantDemand(east, two, 0)
+		c.wantDemand(west, two, 4)
+		c.wantDemand(east, two, 4)
+	})
+}
+
 func TestRefusalOutlivesItsWorker(t *testing.T) {
 	for _, remedy := range []string{"retry", "set", "wait"} {
 		testCluster(t, 1, func(t *testing.T, c *cluster) {

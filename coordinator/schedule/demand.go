@@ -26,8 +26,23 @@ type WorkerKind struct {
 
 // includes reports whether a registered worker is of this kind. It may have further labels.
 func (kind WorkerKind) includes(w *logpb.Worker) bool {
-	return w != nil && state.DeviceKind(w.Device) == kind.Device && (&zone{where: kind.Labels}).contains(w) &&
+	return w != nil && state.DeviceKind(w.Device) == kind.Device && kind.matchesLabels(w) &&
 		(kind.Class == "" || kind.Class == w.NumericsClass)
+}
+
+// poolIDLabel tells pools with equal names apart. The Slurm script and the chart set it.
+const poolIDLabel = "pool-id"
+
+// matchesLabels reports whether a worker has the labels of this kind. It may lack the pool's id,
+// because a pool can still have workers that it started before it had one.
+func (kind WorkerKind) matchesLabels(w *logpb.Worker) bool {
+	for name, value := range kind.Labels {
+		own, hasLabel := w.Label[name]
+		if own != value && (hasLabel || name != poolIDLabel) {
+			return false
+		}
+	}
+	return true
 }
 
 // CountWanted returns how many workers of a kind the jobs could use, including those that they have

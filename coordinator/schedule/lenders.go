@@ -68,6 +68,9 @@ func (old Lenders) listRecent(now time.Time) Lenders {
 // describe names the lender for people.
 func (l lender) describe() string {
 	if name := l.Labels["pool"]; name != "" {
+		if id := l.Labels[poolIDLabel]; id != "" {
+			return fmt.Sprintf("pool %s (%s=%s)", name, poolIDLabel, id)
+		}
 		return "pool " + name
 	}
 	labels, _ := job.LabelsOf(l.Labels) // the service has checked them

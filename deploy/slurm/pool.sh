@@ -8,6 +8,7 @@
 # RINGLEADER_TOKEN_FILE     file with a viewer's token (required)
 # RINGLEADER_WORKER_KEY     file with the worker key, readable on all nodes (required)
 # RINGLEADER_POOL           name of the pool; its workers have the label pool=NAME (slurm)
+# RINGLEADER_POOL_ID        label pool-id, which tells pools of one name apart (generated)
 # RINGLEADER_POOL_MAX       most workers, running and pending together (8)
 # RINGLEADER_POOL_IDLE      --exit-when-idle of the workers (5m)
 # RINGLEADER_POOL_MINUTES   longest time limit of a worker (240)
@@ -38,8 +39,9 @@ run_worker() {
   trap : TERM # the job must last until the worker has saved its state
   # srun does not take --cpus-per-task from sbatch.
   [ -z "${SLURM_CPUS_PER_TASK:-}" ] || export SRUN_CPUS_PER_TASK=$SLURM_CPUS_PER_TASK
-  srun ringleader worker --id "$pool-$SLURM_JOB_ID" --device "${device/cuda/cuda:0}" "${labels[@]}" \
-    --exit-when-idle "$idle" --dir "$scratch/$SLURM_JOB_ID" --cache "$scratch/cache" \
+  # Two sites can have jobs with the same number.
+  srun ringleader worker --id "$pool-$SLURM_JOB_ID-${RINGLEADER_POOL_ID:0:10}" --device "${device/cuda/cuda:0}" "${labels[@]}" \
+    --label "pool-id=$RINGLEADER_POOL_ID" --exit-when-idle "$idle" --dir "$scratch/$SLURM_JOB_ID" --cache "$scratch/cache" \
     --token-file "$RINGLEADER_WORKER_KEY" --sandbox-hide "$RINGLEADER_TOKEN_FILE" --sandbox-hide "$PWD" "${flags[@]}"
 }
 if [ "${1:-}" = run-worker ]; then
@@ -48,6 +50,7 @@ if [ "${1:-}" = run-worker ]; then
 fi
 
 [[ $pool =~ ^[a-z0-9][a-z0-9-]*$ ]] || refuse RINGLEADER_POOL "lower-case letters, digits and hyphens"
+[[ ${RINGLEADER_POOL_ID:-a} =~ ^[a-z0-9][a-z0-9-]{0,62}$ ]] || refuse RINGLEADER_POOL_ID "up to 63 lower-case letters, digits and hyphens"
 [[ $device =~ ^(cpu|cuda)$ ]] || refuse RINGLEADER_DEVICE "cpu or cuda"
 [[ $max =~ ^(0|[1-9][0-9]{0,3})$ ]] || refuse RINGLEADER_POOL_MAX "0 to 9999"
 [[ $minutes =~ ^[1-9][0-9]{1,5}$ ]] || refuse RINGLEADER_POOL_MINUTES "10 to 999999"
@@ -85,6 +88,15 @@ dir=${RINGLEADER_POOL_DIR:-$HOME/ringleader-pool}/$pool
 mkdir -p "$dir/submitted"
 exec 9>"$dir/lock"
 flock --nonblock 9 || { echo "pool.sh: an earlier call still holds $dir/lock" >&2; exit 0; }
+
+# derive_id prints the pool's id. Sites may agree in all names and paths, so the id comes from a
+# random file. One folder can serve pools on several clusters, so it also depends on the clusters.
+derive_id() {
+  [ -s "$dir/seed" ] || od -An -N16 -tx1 /dev/urandom >"$dir/seed" || return
+  { cat "$dir/seed"; tr , '\n' <<<"$clusters" | LC_ALL=C sort; } | sha256sum | cut -c1-10
+}
+RINGLEADER_POOL_ID=${RINGLEADER_POOL_ID:-$(derive_id)}
+export RINGLEADER_POOL_ID # for run_worker
 
 # on_cluster NAME COMMAND...: runs a command of Slurm. The name "-" is the default cluster.
 on_cluster() {
@@ -127,7 +139,7 @@ sed -n 's/^[^ ]* [^ ]* PENDING //p' <<<"$jobs" | sort | uniq -c | while read -r 
   echo "$name: $count pending: $reason"
 done
 
-kind=(--device "$device" --class "${RINGLEADER_POOL_CLASS:-}" "${labels[@]}")
+kind=(--device "$device" --class "${RINGLEADER_POOL_CLASS:-}" "${labels[@]}" "--label=pool-id=$RINGLEADER_POOL_ID")
 [[ " ${flags[*]} " =~ \ --(allow|only)-programs(=true)?\  ]] || kind+=(--no-programs)
 [[ $(ringleader worker wanted --help) != *--max* ]] || kind+=(--max "$max") # version 0.9 lacks the flag
 wanted=$(ringleader worker wanted "${kind[@]}")

@@ -169,6 +169,20 @@ def close_schema(schema: Any) -> Any:
     return closed | ({"additionalProperties": False} if "properties" in schema else {})
 
 
+def read_pool_id(scaled: Object) -> str:
+    """Returns the label pool-id of the workers of a ScaledJob."""
+    args = scaled["spec"]["jobTargetRef"]["template"]["spec"]["containers"][0]["args"]
+    (label,) = (arg for arg in args if arg.startswith("--label=pool-id="))
+    return str(label.removeprefix("--label=pool-id="))
+
+
+def check_pools_with_equal_names() -> None:
+    pool = {"devices": ["cpu"], "onDemand": {"max": 2}, "extraArgs": ["--label=pool=spot"]}
+    release = render("namesakes", chart, {"workers": {"a": pool, "b": pool}})
+    Path(directory, "namesakes.yaml").unlink()  # kubernetes-validate does not know KEDA's kinds
+    assert len({read_pool_id(release[f"ScaledJob/worker-{name}"]) for name in "ab"}) == 2
+
+
 def check_on_demand() -> None:
     marks = {"podLabels": {"kueue.x-k8s.io/queue-name": "a"}, "podAnnotations": {"cost": "1"}}
     spot = {
@@ -201,9 +215,10 @@ def check_on_demand() -> None:
     assert marks["podLabels"].items() <= scaled["metadata"]["labels"].items()
     assert (get_pod(job)["restartPolicy"], job["spec"]["backoffLimit"]) == ("Never", 0)
     assert "--exit-when-idle=90s" in get_pod(job)["containers"][0]["args"]
+    pool_id = read_pool_id(scaled)
     assert scaled["spec"]["triggers"][0]["metadata"]["url"].endswith(
-        "/v1/demand?device=cuda&label=pool%3Dspot&label=gpu%3Dh100&label=site%3Da"
-        "&no_programs=true&class=cuda%2Fx&max=6"
+        f"/v1/demand?device=cuda&label=pool%3Dspot&label=pool-id%3D{pool_id}"
+        "&label=gpu%3Dh100&label=site%3Da&no_programs=true&class=cuda%2Fx&max=6"
     )
     assert scaled["spec"]["triggers"][0]["metadata"]["authMode"] == "bearer,tls"
 
@@ -221,6 +236,7 @@ def check_earlier_keda_and_coordinators() -> None:
 
 check_defaults()
 check_on_demand()
+check_pools_with_equal_names()
 check_earlier_keda_and_coordinators()
 check_all_values()
 check_scratch()

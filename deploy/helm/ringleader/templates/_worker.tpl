@@ -73,6 +73,9 @@ spec:
         {{- if not (regexMatch "--label[= ]pool=" (join " " $workers.extraArgs)) }}
         - --label=pool={{ $pool }}
         {{- end }}
+        {{- if not (regexMatch "--label[= ]pool-id=" (join " " $workers.extraArgs)) }}
+        - --label=pool-id={{ list $root.Release.Namespace $root.Release.Name $pool | join "/" | sha256sum | trunc 10 }}
+        {{- end }}
         {{- end }}
         {{- if $workers.allowPrograms }}
         - --allow-programs
