@@ -245,6 +245,10 @@ bench-between: build ## compare exact32, exact24 and the last release with DDP a
 	python=$$(scripts/program-python.sh) && before=$(or $(BEFORE),$$(scripts/released-build.sh)) && \
 		$$python scripts/bench/between.py --ringleader $(BIN) --before "$$before" $(BENCH)
 
+.PHONY: bench-transports
+bench-transports: build ## compare --ring-transport auto and grpc with Gloo, and write docs/records/sums.md; needs root
+	python=$$(scripts/program-python.sh) && $$python scripts/bench/transports.py --ringleader $(BIN) $(BENCH)
+
 .PHONY: bench-programs
 bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 20 minutes
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/programs.py --ringleader $(BIN) $(BENCH)

@@ -144,6 +144,7 @@ type countedLink struct {
 	out, in  prometheus.Counter // in is nil until the first frame, which decides the path
 	sent     int64              // bytes of payloads
 	to       string             // the worker that receives them
+	address  string             // of that worker
 	reported linkReport
 }
 

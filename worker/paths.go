@@ -143,6 +143,14 @@ type linkReport struct {
 	at time.Time
 }
 
+// measureLink returns what an outgoing link has sent to another machine.
+func (g *generation) measureLink(l *countedLink) grpclink.Load {
+	if grpclink.Path(l.Link) == "stream" {
+		return g.agent.peers.measureStreams(l.address)
+	}
+	return grpclink.MeasureLoad(l.Link)
+}
+
 // reportLink tells the leader now and then what this member has sent to another machine.
 func (g *generation) reportLink() {
 	l := g.outgoing[allreduce.CrossRing]
@@ -152,7 +160,7 @@ func (g *generation) reportLink() {
 	if l == nil || time.Since(l.reported.at) < linkPause {
 		return
 	}
-	last, now := l.reported, linkReport{grpclink.MeasureLoad(l.Link), time.Now()}
+	last, now := l.reported, linkReport{g.measureLink(l), time.Now()}
 	if l.reported = now; !last.at.IsZero() && now.Bytes > last.Bytes {
 		g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_LinkLoad{LinkLoad: &rpcpb.LinkLoad{
 			JobId: g.assign.JobId, Generation: g.assign.Generation, To: l.to, Bytes: now.Bytes - last.Bytes,

@@ -21,6 +21,7 @@ type peers struct {
 	options  []grpc.DialOption
 	mu       sync.Mutex
 	conns    map[string]*grpc.ClientConn
+	sockets  sync.Map // by address: the net.Conn that was last dialled for gRPC
 }
 
 func newPeers(who *identity.Identity, dial func(context.Context, string) (net.Conn, error)) *peers {
@@ -29,8 +30,26 @@ func newPeers(who *identity.Identity, dial func(context.Context, string) (net.Co
 	if dial == nil {
 		p.dial, p.dialNear = grpclink.DialTCP, grpclink.DialContext
 	}
-	p.options = append(options, grpc.WithContextDialer(p.dialNear))
+	p.options = append(options, grpc.WithContextDialer(p.dialForGRPC))
 	return p
+}
+
+// dialForGRPC opens the socket of a gRPC connection, and keeps it for measureStreams.
+func (p *peers) dialForGRPC(ctx context.Context, address string) (net.Conn, error) {
+	c, err := p.dialNear(ctx, address)
+	if err == nil {
+		p.sockets.Store(address, c)
+	}
+	return c, err
+}
+
+// measureStreams returns what the gRPC streams to the worker at an address have sent over TCP.
+func (p *peers) measureStreams(address string) grpclink.Load {
+	c, ok := p.sockets.Load(address)
+	if !ok {
+		return grpclink.Load{}
+	}
+	return grpclink.MeasureConn(c.(net.Conn))
 }
 
 // dialBulk opens connections for the payloads of a ring to the worker at an address.
@@ -77,4 +96,5 @@ func (p *peers) close() {
 		_ = c.Close() // no call uses the connection any more
 		delete(p.conns, address)
 	}
+	p.sockets.Clear()
 }

@@ -122,6 +122,7 @@ func (g *generation) openLinks(
 	}
 	g.outgoing[level] = g.agent.cfg.Metrics.countLink(next)
 	g.outgoing[level].to = g.assign.Members[to].WorkerId
+	g.outgoing[level].address = g.assign.Members[to].Address
 	return g.outgoing[level], g.agent.cfg.Metrics.countLink(prev), nil
 }
 

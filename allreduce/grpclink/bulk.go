@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/internal/rawcall"
 )
 
 // A bulk connection carries the frames of a link in one direction, beside the stream. A frame is a
@@ -140,7 +141,7 @@ type bulkReceiver struct {
 const aheadBytes = 4 << 10
 
 func newBulkReceiver(c *bulkConn) *bulkReceiver {
-	return &bulkReceiver{bulkConn: c, in: bufio.NewReaderSize(newRawReader(c.raw), aheadBytes), moved: new(atomic.Bool)}
+	return &bulkReceiver{bulkConn: c, in: bufio.NewReaderSize(rawcall.Wrap(c.raw), aheadBytes), moved: new(atomic.Bool)}
 }
 
 // awaitHeader returns when the header of the next frame has arrived.

@@ -44,6 +44,8 @@ type message struct {
 type receivedFrame struct {
 	allreduce.Frame
 	data mem.BufferSlice // owns the memory of the payload
+	// lacksCRC means that the sender relies on the stream's seal.
+	lacksCRC bool
 }
 
 // freePayload returns the payload's buffers to the pool.
@@ -130,7 +132,11 @@ func (r *receivedFrame) parseFrame(data mem.BufferSlice, size int) error {
 	if err != nil {
 		return err
 	}
-	if n != size-frameHeader {
+	if r.Omitted, err = countOmitted(data[0].ReadOnlyData(), n); err != nil {
+		return err
+	}
+	r.lacksCRC = data[0].ReadOnlyData()[sealedAt] == 1
+	if n-r.Omitted != size-frameHeader {
 		return fmt.Errorf("%w: payload of %d bytes in a message of %d", errMessage, n, size)
 	}
 	data.Ref()

@@ -201,7 +201,9 @@ func openStream(
 		if v := header.Get(keyMemory); len(v) != 1 || v[0] != memoryShared {
 			memory = nil
 		}
-		return newLink(s, networkOf(s.Context())), header, memory, nil
+		l := newLink(s, networkOf(s.Context()))
+		l.sealed = acceptsSealed(header)
+		return l, header, memory, nil
 	}
 	// The peer refused the link. RecvMsg returns the reason.
 	if err := s.RecvMsg(&message{frame: new(receivedFrame)}); err != nil {

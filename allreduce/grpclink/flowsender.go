@@ -100,7 +100,7 @@ func (s *flowSender) adaptShares(flows []*bulkSender) {
 	s.measured = time.Now()
 	busy, bytes := make([]time.Duration, len(flows)), 0.0
 	for i, flow := range flows {
-		load := measureFlow(flow.raw)
+		load := MeasureConn(flow.raw)
 		busy[i], bytes = load.Busy, bytes+float64(load.Bytes)
 	}
 	s.shares.adapt(busy)

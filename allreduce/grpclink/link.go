@@ -30,6 +30,7 @@ type stream interface {
 type link struct {
 	stream stream
 	path   string // network of the connection: unix or tcp
+	sealed bool   // both ends accept frames without a CRC in the stream; see streamseal.go
 	// frames are sent through this queue in shared memory; nil: through the stream
 	sharedOut *frameQueue
 	// frames are received through this queue in shared memory; nil: from the stream
@@ -42,11 +43,12 @@ type link struct {
 	bulkIn      flowReceiver // frames are received through these connections once one has arrived
 	bulkArrived chan struct{}
 
-	credit chan struct{}       // one element for each frame that may be sent
-	outbox chan *message       // frames for writeMessages; capacity: the window
-	inbox  chan *receivedFrame // frames from readMessages; capacity: the window
-	spare  chan *receivedFrame // frames for reuse by readMessages
-	held   *receivedFrame      // the frame that Recv returned last
+	credit   chan struct{}       // one element for each frame that may be sent
+	outbox   chan *message       // frames for writeMessages; capacity: the window
+	inbox    chan *receivedFrame // frames from readMessages; capacity: the window
+	spare    chan *receivedFrame // frames for reuse by readMessages
+	held     *receivedFrame      // the frame that Recv returned last
+	unpacked []byte              // room for the words of a packed frame
 
 	writing      sync.Mutex    // held while a message is written to the stream
 	wake         chan struct{} // signals that a heartbeat or credit is waiting to be sent
@@ -113,8 +115,18 @@ func (l *link) Send(ctx context.Context, f *allreduce.Frame) error {
 		return l.Err()
 	}
 	// This never blocks, because credit guarantees free capacity.
-	l.outbox <- frameMessage(f)
+	l.outbox <- l.encodeFrame(f)
 	return nil
+}
+
+// encodeFrame returns a frame as a message of the stream. Only lent frames, which are gradients,
+// are long enough for a CRC to cost time.
+func (l *link) encodeFrame(f *allreduce.Frame) *message {
+	if l.sealed && f.Lent {
+		return sealedMessage(f)
+	}
+	f.Omitted = 0
+	return frameMessage(f)
 }
 
 // Room implements allreduce.Link.
@@ -129,7 +141,12 @@ func (l *link) Room() bool {
 }
 
 // ProvesFrames implements allreduce.DirectLink.
-func (l *link) ProvesFrames() bool { return l.bulkOut != nil && l.bulkOut.openFlows()[0].proves }
+func (l *link) ProvesFrames() bool {
+	if l.bulkOut != nil {
+		return l.bulkOut.openFlows()[0].proves
+	}
+	return l.sealed
+}
 
 // Recv implements allreduce.Link.
 func (l *link) Recv(ctx context.Context) (*allreduce.Frame, error) { return l.RecvInto(ctx, nil) }
@@ -144,17 +161,17 @@ func (l *link) RecvInto(ctx context.Context, dst []byte) (*allreduce.Frame, erro
 		return l.receiveBulk(ctx, dst)
 	}
 	if l.Err() != nil {
-		return l.receiveRemaining()
+		return l.receiveRemaining(dst)
 	}
 	select {
 	case <-l.bulkArrived:
 		return l.receiveBulk(ctx, dst)
 	case l.held = <-l.inbox:
-		return &l.held.Frame, nil
+		return l.deliverHeld(dst), nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-l.done:
-		return l.receiveRemaining()
+		return l.receiveRemaining(dst)
 	}
 }
 
@@ -175,11 +192,11 @@ func (l *link) recycleFrame() {
 
 // receiveRemaining returns a frame that arrived before a planned end of the peer, or the link's
 // error.
-func (l *link) receiveRemaining() (*allreduce.Frame, error) {
+func (l *link) receiveRemaining(dst []byte) (*allreduce.Frame, error) {
 	if l.canDeliver() {
 		select {
 		case l.held = <-l.inbox:
-			return &l.held.Frame, nil
+			return l.deliverHeld(dst), nil
 		default:
 		}
 	}

@@ -17,14 +17,14 @@ type Load struct {
 }
 
 // MeasureLoad returns the bytes of all flows of a link's sending end, and the time of the first
-// flow, which has a part in every frame. It is zero unless the link sends through TCP.
+// flow, which has a part in every frame. It is zero unless the link has bulk connections.
 func MeasureLoad(l allreduce.Link) (load Load) {
 	own, ok := l.(*link)
 	if !ok || own.bulkOut == nil {
 		return load
 	}
 	for number, flow := range own.bulkOut.openFlows() {
-		own := measureFlow(flow.raw)
+		own := MeasureConn(flow.raw)
 		if load.Bytes += own.Bytes; number == 0 {
 			load.Busy = own.Busy
 		}
@@ -32,8 +32,9 @@ func MeasureLoad(l allreduce.Link) (load Load) {
 	return load
 }
 
-// measureFlow returns zero for a connection that is closed, or no TCP socket.
-func measureFlow(c net.Conn) (load Load) {
+// MeasureConn returns the load of one connection, such as the one below a link's stream. It is zero
+// if the connection is closed, or no TCP socket.
+func MeasureConn(c net.Conn) (load Load) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return load

@@ -16,7 +16,8 @@ import (
 
 // Large buffers and fixed flow-control windows nearly double the throughput of gRPC's defaults
 // (measured on loopback). Larger buffers than these no longer stay in a core's cache between two
-// copies.
+// copies. Reading needs no buffer of gRPC's, which would only add a copy: the connections of
+// package identity have their own.
 const (
 	bufferBytes  = 256 << 10
 	streamWindow = 8 << 20
@@ -30,7 +31,7 @@ func ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ForceServerCodecV2(rawCodec{}),
 		grpc.MaxRecvMsgSize(maxMessage),
-		grpc.ReadBufferSize(bufferBytes),
+		grpc.ReadBufferSize(0),
 		grpc.WriteBufferSize(bufferBytes),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
@@ -44,7 +45,7 @@ func DialOptions() []grpc.DialOption {
 	// Reconnect quickly to a member that has just been restarted.
 	retry.BaseDelay, retry.MaxDelay = 50*time.Millisecond, time.Second
 	return []grpc.DialOption{
-		grpc.WithReadBufferSize(bufferBytes),
+		grpc.WithReadBufferSize(0),
 		grpc.WithWriteBufferSize(bufferBytes),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),

@@ -143,6 +143,9 @@ func (s *Server) Ring(st grpc.BidiStreamingServer[rpcpb.RingRequest, rpcpb.RingR
 	o := &offer{link: newLink(st, networkOf(st.Context())), settled: make(chan error, 1)}
 	o.link.clear = h.Clear
 	accepted := metadata.Pairs(keyVersion, version)
+	if o.link.sealed = isSealed(st.Context()); o.link.sealed {
+		accepted.Set(keySealed, "yes")
+	}
 	if o.link.sharedIn = newFrameQueue(s.openOfferedMemory(st.Context(), readOnly)); o.link.sharedIn != nil {
 		accepted.Set(keyMemory, memoryShared)
 	} else if s.invitesBulk(st.Context()) {

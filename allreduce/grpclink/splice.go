@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringleader-dev/ringleader/internal/rawcall"
 )
 
 const (
@@ -58,7 +60,7 @@ func (s *splicer) sendFrame(header, payload []byte) (restOfHeader, restOfPayload
 		return header, payload
 	}
 	sent := 0
-	queued, err := callWhenReady(s.in.Write, func(pipe uintptr) (uintptr, uintptr, unix.Errno) {
+	queued, err := rawcall.WhenReady(s.in.Write, func(pipe uintptr) (uintptr, uintptr, unix.Errno) {
 		return unix.RawSyscall(unix.SYS_WRITE, pipe, uintptr(unsafe.Pointer(&header[0])), uintptr(len(header)))
 	})
 	for err == nil && sent < len(header)+len(payload) {
@@ -80,7 +82,7 @@ func (s *splicer) sendFrame(header, payload []byte) (restOfHeader, restOfPayload
 func (s *splicer) fillPipe(payload []byte) (int, error) {
 	pages := unix.Iovec{Base: &payload[0]}
 	pages.SetLen(len(payload))
-	return callWhenReady(s.in.Write, func(pipe uintptr) (uintptr, uintptr, unix.Errno) {
+	return rawcall.WhenReady(s.in.Write, func(pipe uintptr) (uintptr, uintptr, unix.Errno) {
 		return unix.RawSyscall6(unix.SYS_VMSPLICE, pipe, uintptr(unsafe.Pointer(&pages)), 1, unix.SPLICE_F_NONBLOCK, 0, 0)
 	})
 }
@@ -88,7 +90,7 @@ func (s *splicer) fillPipe(payload []byte) (int, error) {
 // drainPipe waits until the socket takes some of the pipe's queued bytes, and returns their number.
 func (s *splicer) drainPipe(queued int) (n int, err error) {
 	closed := s.out.Control(func(pipe uintptr) {
-		n, err = callWhenReady(s.socket.Write, func(socket uintptr) (uintptr, uintptr, unix.Errno) {
+		n, err = rawcall.WhenReady(s.socket.Write, func(socket uintptr) (uintptr, uintptr, unix.Errno) {
 			return unix.RawSyscall6(unix.SYS_SPLICE, pipe, 0, socket, 0, uintptr(queued), unix.SPLICE_F_NONBLOCK)
 		})
 	})

@@ -49,6 +49,9 @@ func TestDialStream(t *testing.T) {
 				if grpclink.Path(a) != want || grpclink.Path(b) != want {
 					t.Fatalf("link through %s and %s, expected %s", grpclink.Path(a), grpclink.Path(b), want)
 				}
+				if isTLS := want == "stream"; allreduce.ProvesFrames(a) != isTLS {
+					t.Fatalf("frames need no CRC: %t, expected %t", !isTLS, isTLS)
+				}
 				return a, b
 			})
 		})

@@ -30,10 +30,19 @@ type Conn struct {
 func newConn(raw net.Conn, servers Role) *Conn {
 	c := &Conn{raw: raw}
 	if servers == Worker {
-		c.bulk = &bulkConn{Conn: raw}
+		c.bulk = &bulkConn{Conn: raw, socket: raw}
 		c.raw = c.bulk
 	}
 	return c
+}
+
+// shakeHands makes the handshake of either side.
+func (c *Conn) shakeHands(ctx context.Context) error {
+	err := c.HandshakeContext(ctx)
+	if err == nil && c.bulk != nil {
+		c.bulk.useRawCalls()
+	}
+	return err
 }
 
 // Write implements net.Conn.
@@ -89,7 +98,7 @@ func (i *Identity) Accept(ctx context.Context, raw net.Conn, admits map[string][
 		return nil
 	}
 	c.Conn = tls.Server(c.raw, cfg)
-	return c, c.HandshakeContext(ctx)
+	return c, c.shakeHands(ctx)
 }
 
 func (k *keys) identifyCaller(leaf *x509.Certificate) (Caller, error) {
@@ -145,7 +154,7 @@ func (i *Identity) Connect(ctx context.Context, raw net.Conn, protocol string, s
 	cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyServer(s.PeerCertificates, pins, name) }
 	c := newConn(raw, servers)
 	c.Conn, c.caller = tls.Client(c.raw, cfg), Caller{Role: servers, Name: name}
-	return c, c.HandshakeContext(ctx)
+	return c, c.shakeHands(ctx)
 }
 
 func (k *keys) serverPins(servers Role) (pins []pin) {

@@ -47,7 +47,9 @@ type localConn struct {
 
 const recordHeader = 5 // type, version, length
 
-func newLocalConn(c net.Conn) *localConn { return &localConn{Conn: c, in: bufio.NewReader(c)} }
+func newLocalConn(c net.Conn) *localConn {
+	return &localConn{Conn: c, in: bufio.NewReaderSize(c, bulkBytes)}
+}
 
 // Read implements net.Conn.
 func (c *localConn) Read(p []byte) (int, error) {
