@@ -22,6 +22,9 @@ const stableInJob = `^(\.jobs)?(\[\d+\])?\.(id|key|name|owner|state|kept|job_dig
 var questions = []question{
 	{"checkpoint list adamw --json", `step|digest`},
 	{"runs compare adamw sgd normalized --points 4 --json -", ""},
+	{"checkpoint list night2 --json", `\.(step|state_digest|runs\[\d+\]|value|best)$`},
+	{"runs compare night1 night2 night3 --json -", `\.(state_digest|steps|scores\..*|(steps|values)\[\d+\])$`},
+	{"job show tuesday --json", stableInJob + `|^\.(run|best\..*)$`},
 	{"coordinator list --json", ""},
 	{"queue list --json", `\.(name|weight|guarantee|limit)$`},
 	{"job list --json", stableInJob},

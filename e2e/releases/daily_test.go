@@ -73,9 +73,12 @@ func (s *site) useItemVectors(r *record, sameClass bool) {
 	s.runCommand(embedGiven, fmt.Sprint("--full=", !sameClass))
 }
 
+// dataSize finds the size of a data set in the output of `data add`.
+var dataSize = regexp.MustCompile(`\d+ users, \d+ items, \d+ actions`)
+
 // addNextDay returns the size of the data set that it writes.
 func (s *site) addNextDay(out string) string {
-	return regexp.MustCompile(`\d+ users, \d+ items, \d+ actions`).FindString(s.runCommand("data add day1 day2.csv --out", out))
+	return dataSize.FindString(s.runCommand("data add day1 day2.csv --out", out))
 }
 
 // continueDailyLoop resumes the warm start of a release, and goes through the next day.

@@ -1,24 +1,23 @@
-// Package releases opens files that earlier versions of the program wrote: data sets, checkpoints,
-// embeddings, keys, and the log of a coordinator. testdata has an archive for each version, which
-// is named after its commit. Since c3b923f1, an archive also has the answers of the version's
-// commands and HTTP API, which later answers may only extend. Since 8589448a, it also has own
-// optimizers, a day of the daily loop, a project and a sweep. Since a71bce78, it also has large
-// tables, a joint loss, a stream, learned item vectors, a secret, outputs and a deleted job.
-// Since ba8c9354, it also has validations with an early stop, both trainers, a stream of columns,
-// and a kept job. Since cabb23f5, it also has scripts whose hooks keep state, and a data set with
-// item vectors and its embeddings. Since 393ee192, it also has a script with an installed callback,
-// a short trend, one of two parts of embeddings, and checkpoints that wait for their evaluation.
-// Since 43b9f943, it also has stores with origins, exact24, an unfinished fork, embeddings with the
-// learned score, and a paused job that continues the run of another job.
-// A second archive of cabb23f5 has a cluster with an emulated GPU.
+// Package releases checks that today's program keeps the promises of earlier releases.
+//
+// testdata has an archive for each release, named after its commit. An archive holds the files
+// that the release wrote: data sets, checkpoints, embeddings, keys, and a coordinator's log and
+// backup. Its record.json has what the release said about them: digests, recommendations, and the
+// answers of its commands and HTTP API, which later answers may only extend. An archive with the
+// suffix -cuda has a cluster with an emulated GPU.
+//
+// TestRecordedVersions opens each archive, continues its unfinished runs and jobs, and compares the
+// results with the record. It skips the parts that an archive lacks. It passes on any processor:
+// in a different numerics class, it compares digests only for programs whose arithmetic is the same
+// everywhere, and the weights of the others within a tolerance.
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //
 // testdata also has the Go packages and the protocols of the last release, with which make lint
 // compares those of today.
 //
-// At a release, run these commands on its commit, add the version to the list `recorded`, and put
-// the commit into scripts/released-build.sh and .ci/promises:
+// At a release, extend TestRecord with what the release newly stores, and run these commands on its
+// commit. Then add the commit to the list `recorded`, scripts/released-build.sh and .ci/promises.
 //
 //	make build tools
 //	TOOLS=.cache/tools scripts/release-files.sh

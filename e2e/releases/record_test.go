@@ -38,6 +38,10 @@ type record struct {
 	// Since 43b9f943:
 	Recommended []string // see recommendItems
 	BestDigest  string   // of the job with the key "stopped"
+
+	// Since a2736fc4:
+	Marked   map[string]markedRun // by directory or job
+	Removals *removals
 }
 
 // halfway is a step in the middle of an epoch.
@@ -81,6 +85,8 @@ func TestRecord(t *testing.T) {
 	s.recordPendingEvaluations(&r)
 	s.recordOrigins(&r)
 	s.recordLearnedScore(&r)
+	s.recordRemovals(&r)
+	s.recordMarkedRuns(&r)
 	s.recordCluster(&r)
 	r.TorchClass = s.describeTorchClass(pythontest.Torch(t))
 	if !t.Run("PyTorch", func(t *testing.T) { recordTorchJobs(t, dir, &r) }) {
@@ -167,6 +173,7 @@ func (s *site) recordCluster(r *record) {
 	s.runCommand("job delete deleted")
 	s.runCommand(submitSweep)
 	s.recordContinuedJob(r)
+	s.recordMarkedJobs(r)
 	s.runCommand("job submit adamw.yaml --key failed --set how.where.mode=failing")
 	stopWorker()
 	defer s.startWorker("--label mode=failing", fmt.Sprint("FAIL_AT=", halfway))()

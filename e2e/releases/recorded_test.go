@@ -16,7 +16,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
@@ -45,6 +45,9 @@ func TestRecordedVersions(t *testing.T) {
 			}
 			if r.Digests["pending"] != "" {
 				s.finishEvaluations(r)
+			}
+			if r.Marked != nil {
+				s.continueMarkedRuns(r)
 			}
 		})
 		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
@@ -78,6 +81,9 @@ func TestRecordedVersions(t *testing.T) {
 			if r.Digests["narrow"] != "" {
 				s.continueOrigins(r, sameClass)
 				s.useLearnedScore(r)
+			}
+			if r.Removals != nil {
+				s.keepRemovals(r)
 			}
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
@@ -233,6 +239,9 @@ func (s *site) finishJobs(r *record, sameClass bool) {
 	}
 	if r.BestDigest != "" {
 		s.finishContinuedJob(r, sameClass)
+	}
+	if r.Marked != nil {
+		s.finishMarkedJobs(r)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 )
 
-// recordLearnedScore leaves a model, and embeddings with version 1 of the learned score.
+// recordLearnedScore leaves a model and embeddings with the release's version of the learned score.
 func (s *site) recordLearnedScore(r *record) {
 	random := rand.New(rand.NewPCG(5, 6))
 	rows := []string{"user,time,item"}
@@ -34,21 +34,21 @@ func (s *site) recordLearnedScore(r *record) {
 	if found, _ := filepath.Glob(filepath.Join(s.dir, "scored-vectors/*/score.safetensors")); len(found) == 0 {
 		s.Fatal("the embeddings have no learned score")
 	}
-	r.Recommended = s.recommendItems()
+	r.Recommended = s.recommendItems("scored", "groups", "scored-vectors")
 }
 
 // useLearnedScore serves the embeddings of recordLearnedScore.
 func (s *site) useLearnedScore(r *record) {
-	if got := s.recommendItems(); len(got) == 0 || !slices.Equal(got, r.Recommended) {
+	if got := s.recommendItems("scored", "groups", "scored-vectors"); len(got) == 0 || !slices.Equal(got, r.Recommended) {
 		s.Errorf("the recommended items are %v, and were %v", got, r.Recommended)
 	}
 }
 
 // recommendItems returns what a server with the recorded embeddings recommends to one user.
-func (s *site) recommendItems() (items []string) {
+func (s *site) recommendItems(model, data, embeddings string) (items []string) {
 	addresses, err := loopback.FreeAddresses(1)
 	noError(s.T, err)
-	defer s.startDaemon("serve scored --data groups --embeddings scored-vectors --deadline 60s --listen " + addresses[0])()
+	defer s.startDaemon(fmt.Sprintf("serve %s --data %s --embeddings %s --deadline 60s --listen %s", model, data, embeddings, addresses[0]))()
 	client := http.Client{Timeout: limit, Transport: &http.Transport{DisableKeepAlives: true}}
 	var answer struct{ Items []struct{ Item string } }
 	noError(s.T, cluster.Poll(s.Context(), limit, "the server answers", func(context.Context) (bool, error) {

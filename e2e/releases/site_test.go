@@ -93,15 +93,15 @@ func (s *site) startDaemon(line string, environment ...string) (stop func()) {
 }
 
 // startCoordinator starts a coordinator at a new address, and waits until it leads.
-func (s *site) startCoordinator() (stop func()) {
+func (s *site) startCoordinator(flags ...string) (stop func()) {
 	s.Helper()
 	addresses, err := loopback.FreeAddresses(2)
 	noError(s.T, err)
 	s.environment = append(s.environment, "RINGLEADER_COORDINATORS="+addresses[0])
 	s.api = "http://" + addresses[1]
 	s.bearer = strings.TrimSpace(s.runCommand("token issue --role admin --name operator"))
-	stop = s.startDaemon(fmt.Sprintf("coordinator --data-dir coordinator --bind %s --peers %[1]s --http %s --stores %s/jobs",
-		addresses[0], addresses[1], here))
+	stop = s.startDaemon(fmt.Sprintf("coordinator --data-dir coordinator --bind %s --peers %[1]s --http %s --stores %s/jobs %s",
+		addresses[0], addresses[1], here, strings.Join(flags, " ")))
 	noError(s.T, cluster.Poll(s.Context(), limit, "the coordinator leads", func(context.Context) (bool, error) {
 		_, err := s.tryCommand("coordinator list")
 		return err == nil, nil
