@@ -32,10 +32,18 @@ func Encode(cmd *logpb.Command) ([]byte, error) {
 	return out, nil
 }
 
+// CheckEntry returns ErrCorrupt unless an encoded command matches its checksum.
+func CheckEntry(entry []byte) error {
+	if len(entry) < 4 || binary.LittleEndian.Uint32(entry) != crc32.Checksum(entry[4:], castagnoli) {
+		return fmt.Errorf("decode command of %d bytes: %w", len(entry), ErrCorrupt)
+	}
+	return nil
+}
+
 // Decode is the inverse of Encode.
 func Decode(entry []byte) (*logpb.Command, error) {
-	if len(entry) < 4 || binary.LittleEndian.Uint32(entry) != crc32.Checksum(entry[4:], castagnoli) {
-		return nil, fmt.Errorf("decode command of %d bytes: %w", len(entry), ErrCorrupt)
+	if err := CheckEntry(entry); err != nil {
+		return nil, err
 	}
 	cmd := new(logpb.Command)
 	if err := proto.Unmarshal(entry[4:], cmd); err != nil {
@@ -109,6 +117,6 @@ func (v View) marshalSnapshot() ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(&logpb.Snapshot{
 		Index: v.Index, Jobs: slices.Collect(v.Jobs()), Workers: slices.Collect(v.Workers()),
 		Revoked: v.revoked, Queues: slices.Collect(v.Queues()), Usage: slices.Collect(v.Usage()), CountedMs: v.countedMs,
-		LogVersion: v.logVersion,
-		Secrets:    slices.Collect(v.Secrets())})
+		LogVersion: v.logVersion, Restore: v.restore,
+		Secrets: slices.Collect(v.Secrets())})
 }

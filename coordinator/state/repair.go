@@ -10,7 +10,7 @@ import (
 // newView returns the view that a snapshot contains. A job that violates an invariant costs only
 // this job: it fails. A job whose id or place another job has cannot be kept.
 func newView(snap *logpb.Snapshot) View {
-	v := View{Index: snap.Index, revoked: snap.Revoked, countedMs: snap.CountedMs, logVersion: snap.LogVersion}
+	v := View{Index: snap.Index, revoked: snap.Revoked, countedMs: snap.CountedMs, logVersion: snap.LogVersion, restore: snap.Restore}
 	for _, w := range snap.Workers {
 		if v.WorkerCount() < MaxWorkers {
 			v.workers = v.workers.with(w.Id, w)

@@ -25,6 +25,12 @@ func (s *State) MarkRestored() {
 	}
 }
 
+// BeginCluster records the restore that makes this state the first one of a new cluster.
+func (s *State) BeginCluster(r *logpb.Restore) { s.view.restore = r }
+
+// LastRestore returns the restore that has begun this cluster, or nil.
+func (v View) LastRestore() *logpb.Restore { return v.restore }
+
 // adoptCheckpoints replaces the checkpoints of a restored job by those in its store. The report of
 // a second member changes nothing. An unknown checkpoint before the step that the job had reached
 // is that of an earlier run in the store, and retention must not get it.

@@ -69,6 +69,7 @@ type View struct {
 	usage      table[string, *logpb.Usage] // by usageKey
 	logVersion int32                       // as in logpb.Snapshot
 	countedMs  int64                       // as in logpb.Snapshot
+	restore    *logpb.Restore              // as in logpb.Snapshot
 }
 
 // View returns the present state. Later commands do not change the view.

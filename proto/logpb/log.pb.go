@@ -2803,6 +2803,7 @@ type Snapshot struct {
 	CountedMs     int64                  `protobuf:"varint,21,opt,name=counted_ms,json=countedMs,proto3" json:"counted_ms,omitempty"`    // time of UpkeepBegan or the newest UsageCounted; 0: none yet
 	Secrets       []*Secret              `protobuf:"bytes,30,rep,name=secrets,proto3" json:"secrets,omitempty"`                          // by queue, person and name
 	LogVersion    int32                  `protobuf:"varint,80,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"` // the highest of a VersionAgreed
+	Restore       *Restore               `protobuf:"bytes,120,opt,name=restore,proto3" json:"restore,omitempty"`                         // absent unless version 0.11 or later has restored the state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2900,6 +2901,66 @@ func (x *Snapshot) GetLogVersion() int32 {
 	return 0
 }
 
+func (x *Snapshot) GetRestore() *Restore {
+	if x != nil {
+		return x.Restore
+	}
+	return nil
+}
+
+// Restore describes the newest restore from a backup, which has begun a new cluster.
+type Restore struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // random
+	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Restore) Reset() {
+	*x = Restore{}
+	mi := &file_logpb_log_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restore) ProtoMessage() {}
+
+func (x *Restore) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restore.ProtoReflect.Descriptor instead.
+func (*Restore) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Restore) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *Restore) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
 // Job is one training run.
 type Job struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -2958,7 +3019,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +3031,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2983,7 +3044,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{29}
+	return file_logpb_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Job) GetId() string {
@@ -3271,7 +3332,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3344,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3357,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{30}
+	return file_logpb_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Outcome) GetNewest() *Checkpoint {
@@ -3331,7 +3392,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3343,7 +3404,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3356,7 +3417,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{31}
+	return file_logpb_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Request) GetSpecSha256() []byte {
@@ -3620,7 +3681,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x1d\n" +
 	"\n" +
 	"whole_name\x18\x05 \x01(\bR\twholeName\x12\x12\n" +
-	"\x04undo\x18\x06 \x01(\bR\x04undo\"\x93\x03\n" +
+	"\x04undo\x18\x06 \x01(\bR\x04undo\"\xc9\x03\n" +
 	"\bSnapshot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12*\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\x04jobs\x123\n" +
@@ -3632,7 +3693,12 @@ const file_logpb_log_proto_rawDesc = "" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
 	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\x12\x1f\n" +
 	"\vlog_version\x18P \x01(\x05R\n" +
-	"logVersion\"\x94\f\n" +
+	"logVersion\x124\n" +
+	"\arestore\x18x \x01(\v2\x1a.ringleader.log.v1.RestoreR\arestore\"A\n" +
+	"\aRestore\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
+	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\"\x94\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3719,7 +3785,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -3752,32 +3818,33 @@ var file_logpb_log_proto_goTypes = []any{
 	(*StatesDiffered)(nil),      // 28: ringleader.log.v1.StatesDiffered
 	(*TokenRevoked)(nil),        // 29: ringleader.log.v1.TokenRevoked
 	(*Snapshot)(nil),            // 30: ringleader.log.v1.Snapshot
-	(*Job)(nil),                 // 31: ringleader.log.v1.Job
-	(*Outcome)(nil),             // 32: ringleader.log.v1.Outcome
-	(*Request)(nil),             // 33: ringleader.log.v1.Request
-	nil,                         // 34: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 35: ringleader.log.v1.JobsArchived.EndedMsEntry
-	(*QueueChanged)(nil),        // 36: ringleader.log.v1.QueueChanged
-	(*SecretChanged)(nil),       // 37: ringleader.log.v1.SecretChanged
-	(*RightsRenewed)(nil),       // 38: ringleader.log.v1.RightsRenewed
-	(*VersionAgreed)(nil),       // 39: ringleader.log.v1.VersionAgreed
-	(*JobMoved)(nil),            // 40: ringleader.log.v1.JobMoved
-	(*StartChosen)(nil),         // 41: ringleader.log.v1.StartChosen
-	(*Checkpoint)(nil),          // 42: ringleader.log.v1.Checkpoint
-	(*Start)(nil),               // 43: ringleader.log.v1.Start
-	(*Admission)(nil),           // 44: ringleader.log.v1.Admission
-	(*Worker)(nil),              // 45: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 46: ringleader.log.v1.Generation
-	(*Metric)(nil),              // 47: ringleader.log.v1.Metric
-	(*Mark)(nil),                // 48: ringleader.log.v1.Mark
-	(*Detail)(nil),              // 49: ringleader.log.v1.Detail
-	(*Dispute)(nil),             // 50: ringleader.log.v1.Dispute
-	(*Queue)(nil),               // 51: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 52: ringleader.log.v1.Secret
-	(*Retired)(nil),             // 53: ringleader.log.v1.Retired
-	(*Event)(nil),               // 54: ringleader.log.v1.Event
-	(*Score)(nil),               // 55: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 56: ringleader.log.v1.Extremes
+	(*Restore)(nil),             // 31: ringleader.log.v1.Restore
+	(*Job)(nil),                 // 32: ringleader.log.v1.Job
+	(*Outcome)(nil),             // 33: ringleader.log.v1.Outcome
+	(*Request)(nil),             // 34: ringleader.log.v1.Request
+	nil,                         // 35: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 36: ringleader.log.v1.JobsArchived.EndedMsEntry
+	(*QueueChanged)(nil),        // 37: ringleader.log.v1.QueueChanged
+	(*SecretChanged)(nil),       // 38: ringleader.log.v1.SecretChanged
+	(*RightsRenewed)(nil),       // 39: ringleader.log.v1.RightsRenewed
+	(*VersionAgreed)(nil),       // 40: ringleader.log.v1.VersionAgreed
+	(*JobMoved)(nil),            // 41: ringleader.log.v1.JobMoved
+	(*StartChosen)(nil),         // 42: ringleader.log.v1.StartChosen
+	(*Checkpoint)(nil),          // 43: ringleader.log.v1.Checkpoint
+	(*Start)(nil),               // 44: ringleader.log.v1.Start
+	(*Admission)(nil),           // 45: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 46: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 47: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 48: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 49: ringleader.log.v1.Mark
+	(*Detail)(nil),              // 50: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 51: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 52: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 53: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 54: ringleader.log.v1.Retired
+	(*Event)(nil),               // 55: ringleader.log.v1.Event
+	(*Score)(nil),               // 56: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 57: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3798,73 +3865,74 @@ var file_logpb_log_proto_depIdxs = []int32{
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
 	8,  // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
-	36, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
+	37, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
 	22, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
 	23, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
 	24, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
 	25, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
 	26, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
-	37, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
-	38, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
+	38, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
+	39, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
 	9,  // 26: ringleader.log.v1.Command.checkpoints_found:type_name -> ringleader.log.v1.CheckpointsFound
-	39, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
-	40, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
+	40, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
+	41, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
 	21, // 29: ringleader.log.v1.Command.retention_applied:type_name -> ringleader.log.v1.RetentionApplied
-	41, // 30: ringleader.log.v1.Command.start_chosen:type_name -> ringleader.log.v1.StartChosen
+	42, // 30: ringleader.log.v1.Command.start_chosen:type_name -> ringleader.log.v1.StartChosen
 	4,  // 31: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	42, // 32: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	43, // 33: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
-	34, // 34: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	44, // 35: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	43, // 32: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	44, // 33: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
+	35, // 34: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	45, // 35: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
 	4,  // 36: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
 	1,  // 37: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
 	4,  // 38: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	42, // 39: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	45, // 40: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	46, // 41: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	42, // 42: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	42, // 43: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	47, // 44: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	48, // 45: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	43, // 39: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	46, // 40: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	47, // 41: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	43, // 42: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	43, // 43: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	48, // 44: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	49, // 45: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
 	0,  // 46: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	49, // 47: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	49, // 48: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	49, // 49: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	49, // 50: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	47, // 51: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	35, // 52: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	31, // 53: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	50, // 54: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	31, // 55: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	45, // 56: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	50, // 47: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	50, // 48: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	50, // 49: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	50, // 50: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	48, // 51: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	36, // 52: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	32, // 53: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	51, // 54: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	32, // 55: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	46, // 56: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
 	29, // 57: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	51, // 58: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	52, // 58: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
 	27, // 59: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	52, // 60: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	4,  // 61: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 62: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 63: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	48, // 64: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	46, // 65: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	42, // 66: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	53, // 67: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	54, // 68: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	55, // 69: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	50, // 70: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	42, // 71: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	33, // 72: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	47, // 73: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	32, // 74: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	56, // 75: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	42, // 76: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	43, // 77: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
-	42, // 78: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	42, // 79: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	53, // 60: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	31, // 61: ringleader.log.v1.Snapshot.restore:type_name -> ringleader.log.v1.Restore
+	4,  // 62: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 63: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 64: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	49, // 65: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	47, // 66: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	43, // 67: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	54, // 68: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	55, // 69: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	56, // 70: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	51, // 71: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	43, // 72: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	34, // 73: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	48, // 74: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	33, // 75: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	57, // 76: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	43, // 77: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	44, // 78: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
+	43, // 79: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	43, // 80: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	81, // [81:81] is the sub-list for method output_type
+	81, // [81:81] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -3918,7 +3986,7 @@ func file_logpb_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

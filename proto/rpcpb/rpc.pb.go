@@ -187,8 +187,12 @@ type ClusterResponse struct {
 	Stores          *string       `protobuf:"bytes,110,opt,name=stores,proto3,oneof" json:"stores,omitempty"`                                             // flag --stores; absent before version 0.10
 	RaftHeartbeatMs *int64        `protobuf:"varint,111,opt,name=raft_heartbeat_ms,json=raftHeartbeatMs,proto3,oneof" json:"raft_heartbeat_ms,omitempty"` // flag --raft-heartbeat; absent before version 0.10
 	RingGrpc        *bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3,oneof" json:"ring_grpc,omitempty"`                        // flag --ring-transport is grpc; absent before version 0.11
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The restore from a backup that has begun the coordinator's cluster. Both fields are unset if
+	// there was none, or if a version before 0.11 has made it.
+	ClusterId     string `protobuf:"bytes,140,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	RestoredMs    int64  `protobuf:"varint,141,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterResponse) Reset() {
@@ -331,6 +335,20 @@ func (x *ClusterResponse) GetRingGrpc() bool {
 		return *x.RingGrpc
 	}
 	return false
+}
+
+func (x *ClusterResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *ClusterResponse) GetRestoredMs() int64 {
+	if x != nil {
+		return x.RestoredMs
+	}
+	return 0
 }
 
 type CoordinatorInfo struct {
@@ -1020,6 +1038,7 @@ type AddCoordinatorRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	ClusterId     *string                `protobuf:"bytes,130,opt,name=cluster_id,json=clusterId,proto3,oneof" json:"cluster_id,omitempty"` // as in ClusterResponse; the leader of another cluster refuses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1064,6 +1083,13 @@ func (x *AddCoordinatorRequest) GetId() string {
 func (x *AddCoordinatorRequest) GetAddress() string {
 	if x != nil {
 		return x.Address
+	}
+	return ""
+}
+
+func (x *AddCoordinatorRequest) GetClusterId() string {
+	if x != nil && x.ClusterId != nil {
+		return *x.ClusterId
 	}
 	return ""
 }
@@ -1206,6 +1232,7 @@ type AttachRequest struct {
 	//	*AttachRequest_Probed
 	//	*AttachRequest_LinkLoad
 	Message       isAttachRequest_Message `protobuf_oneof:"message"`
+	Gang          *Gang                   `protobuf:"bytes,130,opt,name=gang,proto3" json:"gang,omitempty"` // of the worker when it queued the message; absent if it had none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1391,6 +1418,13 @@ func (x *AttachRequest) GetLinkLoad() *LinkLoad {
 	return nil
 }
 
+func (x *AttachRequest) GetGang() *Gang {
+	if x != nil {
+		return x.Gang
+	}
+	return nil
+}
+
 type isAttachRequest_Message interface {
 	isAttachRequest_Message()
 }
@@ -1513,6 +1547,7 @@ type Register struct {
 	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"`                             // the worker wants a Dismiss after this long without work; 0: never
 	Knows09        bool                   `protobuf:"varint,94,opt,name=knows09,proto3" json:"knows09,omitempty"`                                                                      // the worker reads the jobs of version 0.9
 	KnowsRingGrpc  bool                   `protobuf:"varint,130,opt,name=knows_ring_grpc,json=knowsRingGrpc,proto3" json:"knows_ring_grpc,omitempty"`                                  // the worker knows Assign.ring_grpc
+	Gang           *Gang                  `protobuf:"bytes,140,opt,name=gang,proto3" json:"gang,omitempty"`                                                                            // of holding
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1678,6 +1713,13 @@ func (x *Register) GetKnowsRingGrpc() bool {
 		return x.KnowsRingGrpc
 	}
 	return false
+}
+
+func (x *Register) GetGang() *Gang {
+	if x != nil {
+		return x.Gang
+	}
+	return nil
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -2745,7 +2787,7 @@ func (x *Registered) GetDismisses() bool {
 }
 
 // Assign makes a worker a member of a generation. A worker refuses an assignment that is not newer,
-// by (term, index), than its last one.
+// by (term, index), than its last one, unless a leader of a lower term has registered it since.
 type Assign struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Term       uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -2771,12 +2813,14 @@ type Assign struct {
 	InheritUrl  string            `protobuf:"bytes,31,opt,name=inherit_url,json=inheritUrl,proto3" json:"inherit_url,omitempty"` // a checkpoint of the resumed run, whose best ones rank 0 has yet to copy
 	Unevaluated *CheckpointInfo   `protobuf:"bytes,32,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`                 // whose evaluation a stop has abandoned; rank 0 repeats it
 	Unscored    []*CheckpointInfo `protobuf:"bytes,40,rep,name=unscored,proto3" json:"unscored,omitempty"`                       // all checkpoints that keep_best must rank, and that lack an evaluation
-	// Workers that left without a leader may have stored checkpoints after this step. Absent: none have.
+	// The store may have checkpoints after this step that the log lacks, because workers have left
+	// without a leader, or the log has gone back in time. Absent: it has none.
 	SeekAfter *int64 `protobuf:"varint,41,opt,name=seek_after,json=seekAfter,proto3,oneof" json:"seek_after,omitempty"`
 	Origin    []byte `protobuf:"bytes,90,opt,name=origin,proto3" json:"origin,omitempty"` // origin.json for the job's checkpoints; empty: they get none
 	// The member sends all gradients in gRPC streams. A ring also works if its members differ in this,
 	// as they can after a coordinator of an earlier version has become the leader.
-	RingGrpc      bool `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
+	RingGrpc      bool  `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
+	CreatedMs     int64 `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 from leaders before version 0.11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2970,6 +3014,13 @@ func (x *Assign) GetRingGrpc() bool {
 		return x.RingGrpc
 	}
 	return false
+}
+
+func (x *Assign) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
 }
 
 type Member struct {
@@ -3717,7 +3768,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
-	"\x0eClusterRequest\"\xd0\x05\n" +
+	"\x0eClusterRequest\"\x92\x06\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3737,7 +3788,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06now_ms\x18\r \x01(\x03R\x05nowMs\x12\x1b\n" +
 	"\x06stores\x18n \x01(\tH\x02R\x06stores\x88\x01\x01\x12/\n" +
 	"\x11raft_heartbeat_ms\x18o \x01(\x03H\x03R\x0fraftHeartbeatMs\x88\x01\x01\x12!\n" +
-	"\tring_grpc\x18\x82\x01 \x01(\bH\x04R\bringGrpc\x88\x01\x01B\r\n" +
+	"\tring_grpc\x18\x82\x01 \x01(\bH\x04R\bringGrpc\x88\x01\x01\x12\x1e\n" +
+	"\n" +
+	"cluster_id\x18\x8c\x01 \x01(\tR\tclusterId\x12 \n" +
+	"\vrestored_ms\x18\x8d\x01 \x01(\x03R\n" +
+	"restoredMsB\r\n" +
 	"\v_ring_clearB\x10\n" +
 	"\x0e_keep_ended_msB\t\n" +
 	"\a_storesB\x14\n" +
@@ -3800,14 +3855,17 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"whole_name\x18\x03 \x01(\bR\twholeName\x12\x12\n" +
 	"\x04undo\x18\x04 \x01(\bR\x04undo\"\x15\n" +
-	"\x13RevokeTokenResponse\"A\n" +
+	"\x13RevokeTokenResponse\"u\n" +
 	"\x15AddCoordinatorRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\"\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12#\n" +
+	"\n" +
+	"cluster_id\x18\x82\x01 \x01(\tH\x00R\tclusterId\x88\x01\x01B\r\n" +
+	"\v_cluster_id\"\x18\n" +
 	"\x16AddCoordinatorResponse\"4\n" +
 	"\x18RemoveCoordinatorRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x1b\n" +
-	"\x19RemoveCoordinatorResponse\"\xc0\b\n" +
+	"\x19RemoveCoordinatorResponse\"\xee\b\n" +
 	"\rAttachRequest\x129\n" +
 	"\bregister\x18\x01 \x01(\v2\x1b.ringleader.rpc.v1.RegisterH\x00R\bregister\x12<\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1c.ringleader.rpc.v1.HeartbeatH\x00R\theartbeat\x129\n" +
@@ -3826,8 +3884,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x11checkpoints_found\x18\x14 \x01(\v2#.ringleader.rpc.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x126\n" +
 	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaiting\x123\n" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
-	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoadB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xfc\x05\n" +
+	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoad\x12,\n" +
+	"\x04gang\x18\x82\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gangB\t\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xaa\x06\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3849,7 +3908,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x12)\n" +
 	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x12\x18\n" +
 	"\aknows09\x18^ \x01(\bR\aknows09\x12'\n" +
-	"\x0fknows_ring_grpc\x18\x82\x01 \x01(\bR\rknowsRingGrpc\x1a8\n" +
+	"\x0fknows_ring_grpc\x18\x82\x01 \x01(\bR\rknowsRingGrpc\x12,\n" +
+	"\x04gang\x18\x8c\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gang\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3956,7 +4016,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
 	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
-	"\tdismisses\x18d \x01(\bR\tdismisses\"\xc0\x06\n" +
+	"\tdismisses\x18d \x01(\bR\tdismisses\"\xe0\x06\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3989,7 +4049,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"seek_after\x18) \x01(\x03H\x00R\tseekAfter\x88\x01\x01\x12\x16\n" +
 	"\x06origin\x18Z \x01(\fR\x06origin\x12\x1c\n" +
-	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpcB\r\n" +
+	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpc\x12\x1e\n" +
+	"\n" +
+	"created_ms\x18\x8c\x01 \x01(\x03R\tcreatedMsB\r\n" +
 	"\v_seek_after\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
@@ -4164,34 +4226,35 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*Waiting)(nil),                   // 53: ringleader.rpc.v1.Waiting
 	(*Probed)(nil),                    // 54: ringleader.rpc.v1.Probed
 	(*LinkLoad)(nil),                  // 55: ringleader.rpc.v1.LinkLoad
-	(*WorkerLimits)(nil),              // 56: ringleader.rpc.v1.WorkerLimits
-	(*StartChoice)(nil),               // 57: ringleader.rpc.v1.StartChoice
-	(*Probe)(nil),                     // 58: ringleader.rpc.v1.Probe
-	(*Dismiss)(nil),                   // 59: ringleader.rpc.v1.Dismiss
-	(*Clearance)(nil),                 // 60: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 61: ringleader.rpc.v1.JobSecrets
-	(*StartRequest)(nil),              // 62: ringleader.rpc.v1.StartRequest
-	(*CheckpointInfo)(nil),            // 63: ringleader.rpc.v1.CheckpointInfo
-	(*FileInfo)(nil),                  // 64: ringleader.rpc.v1.FileInfo
-	(*Metric)(nil),                    // 65: ringleader.rpc.v1.Metric
-	(*SubmitJobRequest)(nil),          // 66: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 67: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 68: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 69: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 70: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 71: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 72: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 73: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 74: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 75: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 76: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 77: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 78: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 79: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 80: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 81: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 82: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 83: ringleader.rpc.v1.ListQueuesResponse
+	(*Gang)(nil),                      // 56: ringleader.rpc.v1.Gang
+	(*WorkerLimits)(nil),              // 57: ringleader.rpc.v1.WorkerLimits
+	(*StartChoice)(nil),               // 58: ringleader.rpc.v1.StartChoice
+	(*Probe)(nil),                     // 59: ringleader.rpc.v1.Probe
+	(*Dismiss)(nil),                   // 60: ringleader.rpc.v1.Dismiss
+	(*Clearance)(nil),                 // 61: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 62: ringleader.rpc.v1.JobSecrets
+	(*StartRequest)(nil),              // 63: ringleader.rpc.v1.StartRequest
+	(*CheckpointInfo)(nil),            // 64: ringleader.rpc.v1.CheckpointInfo
+	(*FileInfo)(nil),                  // 65: ringleader.rpc.v1.FileInfo
+	(*Metric)(nil),                    // 66: ringleader.rpc.v1.Metric
+	(*SubmitJobRequest)(nil),          // 67: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 68: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 69: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 70: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 71: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 72: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 73: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 74: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 75: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 76: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 77: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 78: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 79: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 80: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 81: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 82: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 83: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 84: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4216,83 +4279,85 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	53, // 19: ringleader.rpc.v1.AttachRequest.waiting:type_name -> ringleader.rpc.v1.Waiting
 	54, // 20: ringleader.rpc.v1.AttachRequest.probed:type_name -> ringleader.rpc.v1.Probed
 	55, // 21: ringleader.rpc.v1.AttachRequest.link_load:type_name -> ringleader.rpc.v1.LinkLoad
-	21, // 22: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
-	44, // 23: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
-	56, // 24: ringleader.rpc.v1.Register.limits:type_name -> ringleader.rpc.v1.WorkerLimits
-	0,  // 25: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
-	23, // 26: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
-	45, // 27: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
-	57, // 28: ringleader.rpc.v1.Prepared.start:type_name -> ringleader.rpc.v1.StartChoice
-	30, // 29: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	31, // 30: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	33, // 31: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	34, // 32: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	35, // 33: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	37, // 34: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	36, // 35: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 36: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	29, // 37: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	28, // 38: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	58, // 39: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
-	59, // 40: ringleader.rpc.v1.AttachResponse.dismiss:type_name -> ringleader.rpc.v1.Dismiss
-	60, // 41: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	61, // 42: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	62, // 43: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
-	32, // 44: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	60, // 45: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	61, // 46: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	63, // 47: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	63, // 48: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 49: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	64, // 50: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	63, // 51: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	65, // 52: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
-	63, // 53: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	63, // 54: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	42, // 55: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	66, // 56: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	67, // 57: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	68, // 58: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	69, // 59: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	70, // 60: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	71, // 61: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	72, // 62: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	73, // 63: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	74, // 64: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 65: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 66: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 67: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 68: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 69: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 70: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 71: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 72: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	38, // 73: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	40, // 74: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	75, // 75: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	76, // 76: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	77, // 77: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	78, // 78: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	79, // 79: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	80, // 80: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	81, // 81: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	82, // 82: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	83, // 83: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 84: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 85: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 86: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 87: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 88: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 89: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 90: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	27, // 91: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	39, // 92: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	41, // 93: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	75, // [75:94] is the sub-list for method output_type
-	56, // [56:75] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	56, // 22: ringleader.rpc.v1.AttachRequest.gang:type_name -> ringleader.rpc.v1.Gang
+	21, // 23: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
+	44, // 24: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
+	57, // 25: ringleader.rpc.v1.Register.limits:type_name -> ringleader.rpc.v1.WorkerLimits
+	56, // 26: ringleader.rpc.v1.Register.gang:type_name -> ringleader.rpc.v1.Gang
+	0,  // 27: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
+	23, // 28: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
+	45, // 29: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
+	58, // 30: ringleader.rpc.v1.Prepared.start:type_name -> ringleader.rpc.v1.StartChoice
+	30, // 31: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	31, // 32: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	33, // 33: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	34, // 34: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	35, // 35: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	37, // 36: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	36, // 37: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	22, // 38: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	29, // 39: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	28, // 40: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	59, // 41: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
+	60, // 42: ringleader.rpc.v1.AttachResponse.dismiss:type_name -> ringleader.rpc.v1.Dismiss
+	61, // 43: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	62, // 44: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	63, // 45: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
+	32, // 46: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	61, // 47: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	62, // 48: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	64, // 49: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	64, // 50: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 51: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	65, // 52: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	64, // 53: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	66, // 54: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
+	64, // 55: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	64, // 56: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	42, // 57: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	67, // 58: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	68, // 59: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	69, // 60: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	70, // 61: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	71, // 62: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	72, // 63: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	73, // 64: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	74, // 65: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	75, // 66: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 67: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 68: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 69: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 70: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 71: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 72: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 73: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 74: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	38, // 75: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	40, // 76: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	76, // 77: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	77, // 78: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	78, // 79: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	79, // 80: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	80, // 81: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	81, // 82: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	82, // 83: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	83, // 84: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	84, // 85: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 86: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 87: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 88: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 89: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 90: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 91: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 92: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	27, // 93: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	39, // 94: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	41, // 95: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	77, // [77:96] is the sub-list for method output_type
+	58, // [58:77] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4311,6 +4376,7 @@ func file_rpcpb_rpc_proto_init() {
 	file_rpcpb_secret_proto_init()
 	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[3].OneofWrappers = []any{}
+	file_rpcpb_rpc_proto_msgTypes[13].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[17].OneofWrappers = []any{
 		(*AttachRequest_Register)(nil),
 		(*AttachRequest_Heartbeat)(nil),
