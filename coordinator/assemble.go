@@ -36,7 +36,7 @@ import (
 //
 // A node that was started with join asks the leader to admit it. A node with a log does nothing of
 // this, unless its address has changed. Then it asks to be admitted at the new address and keeps
-// its id and its vote.
+// its id and its vote. A leader corrects its own address, so a sole voter never asks anyone.
 
 const (
 	assembleEvery    = 200 * time.Millisecond
@@ -52,7 +52,11 @@ func (c *Coordinator) assembleCluster() {
 		}
 		if err != nil && err.Error() != last && c.ctx.Err() == nil {
 			last = err.Error()
-			c.cfg.Log.Info("waiting for the cluster", "reason", err)
+			if errors.Is(err, errRemoved) {
+				c.cfg.Log.Warn(last, "id", c.disk.id)
+			} else {
+				c.cfg.Log.Info("waiting for the cluster", "reason", err)
+			}
 		}
 		pause := assembleEvery
 		if status.Code(err) == codes.FailedPrecondition {
@@ -66,28 +70,31 @@ func (c *Coordinator) assembleCluster() {
 	}
 }
 
+// errRemoved is not final: a new node also lacks its own entry while it has only the leader's
+// snapshot.
+var errRemoved = errors.New("this coordinator has been removed from its cluster")
+
 func (c *Coordinator) tryAssembleCluster() (done bool, err error) {
 	if servers := c.members(); len(servers) > 0 {
 		i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == c.disk.id })
 		switch {
 		case i < 0:
-			c.cfg.Log.Warn("this coordinator has been removed from its cluster", "id", c.disk.id)
-			return true, nil
+			return false, errRemoved
 		case servers[i].Suffrage == raft.Voter && string(servers[i].Address) == c.addr:
 			return true, nil
+		case isSoleVoter(servers, i):
+			return false, nil // see correctOwnAddress
 		}
 		// The node has no vote yet, or its address has changed.
 		if leader, _ := c.raft.LeaderWithID(); leader == "" {
 			c.learnAddresses()
 		}
-		return false, c.requestAdmission()
-	}
-	if len(c.cfg.Join) > 0 {
-		return false, c.requestAdmission()
+		return false, c.requestAdmission(new(c.fsm.View().LastRestore().GetClusterId()))
 	}
 	answers := map[string]*rpcpb.ClusterResponse{}
 	var missing []error
-	for _, a := range c.cfg.Peers {
+	var member *rpcpb.ClusterResponse // of the cluster that was restored last, if there are several
+	for _, a := range slices.Concat(c.cfg.Peers, c.cfg.Join) {
 		if a == c.addr {
 			continue
 		}
@@ -97,9 +104,15 @@ func (c *Coordinator) tryAssembleCluster() (done bool, err error) {
 			continue
 		}
 		answers[a] = r
-		if r.Member {
-			return false, c.joinExistingCluster(r)
+		if r.Member && (member == nil || r.RestoredMs > member.RestoredMs) {
+			member = r
 		}
+	}
+	if member != nil {
+		return false, c.joinExistingCluster(member)
+	}
+	if len(c.cfg.Join) > 0 {
+		return false, c.requestAdmission(nil)
 	}
 	if len(missing) > 0 {
 		return false, errors.Join(missing...)
@@ -118,9 +131,9 @@ func (c *Coordinator) compareFlags() {
 		case <-time.After(assembleEvery):
 		}
 	}
-	own, _ := (&service{c: c}).Cluster(c.ctx, nil) // it never fails
+	own := c.describeSelf()
 	for _, n := range c.members() {
-		other, err := c.ask.ClusterAt(c.ctx, string(n.Address))
+		other, err := c.ask.ClusterAt(c.ctx, c.findAddress(n))
 		if err != nil {
 			continue
 		}
@@ -171,18 +184,41 @@ func (b *addressBook) presentAddress(id, configured string) string {
 	return cmp.Or(b.byID[id], configured)
 }
 
-// joinExistingCluster asks for admission, unless the cluster already contains this node.
-func (c *Coordinator) joinExistingCluster(r *rpcpb.ClusterResponse) error {
-	if slices.ContainsFunc(r.Coordinators, func(i *rpcpb.CoordinatorInfo) bool { return i.Id == c.disk.id }) {
+// joinExistingCluster asks for admission to the cluster of a member, unless it already contains
+// this node.
+func (c *Coordinator) joinExistingCluster(member *rpcpb.ClusterResponse) error {
+	isListed := slices.ContainsFunc(member.Coordinators, func(i *rpcpb.CoordinatorInfo) bool { return i.Id == c.disk.id })
+	switch {
+	case isListed:
 		return nil
+	case member.ClusterId == "": // also if the member is too old to know its cluster
+		return c.requestAdmission(nil)
 	}
-	return c.requestAdmission()
+	return c.requestAdmission(&member.ClusterId)
 }
 
-func (c *Coordinator) requestAdmission() error {
+// requestAdmission asks the leader of a cluster to admit this node. A nil id stands for any
+// cluster.
+func (c *Coordinator) requestAdmission(clusterID *string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, admissionTimeout)
 	defer cancel()
-	return c.ask.AddCoordinator(ctx, c.disk.id, c.addr)
+	return c.ask.RequestAdmission(ctx, &rpcpb.AddCoordinatorRequest{Id: c.disk.id, Address: c.addr, ClusterId: clusterID})
+}
+
+func isSoleVoter(servers []raft.Server, i int) bool {
+	isOtherVoter := func(s raft.Server) bool { return s.Suffrage == raft.Voter && s.ID != servers[i].ID }
+	return servers[i].Suffrage == raft.Voter && !slices.ContainsFunc(servers, isOtherVoter)
+}
+
+// correctOwnAddress writes the present address of a new leader into the log. A leader does not
+// replicate to its own entry, so the entry can change in place.
+func (c *Coordinator) correctOwnAddress() error {
+	for _, s := range c.members() {
+		if string(s.ID) == c.disk.id && string(s.Address) != c.addr {
+			return c.raft.AddVoter(s.ID, raft.ServerAddress(c.addr), 0, membershipTimeout).Error()
+		}
+	}
+	return nil
 }
 
 // foundCluster founds the cluster if this node has the lowest address of all peers.
@@ -209,16 +245,24 @@ func (c *Coordinator) foundCluster(answers map[string]*rpcpb.ClusterResponse) er
 // admitNode adds a node to the cluster on behalf of the leader. An old entry with the same address
 // or id is removed first. The node gets its vote after it has received the log, if the number of
 // votes becomes odd (checkVote).
-func (c *Coordinator) admitNode(ctx context.Context, id, addr string) error {
-	if r, err := c.ask.ClusterAt(ctx, addr); err != nil {
+func (c *Coordinator) admitNode(ctx context.Context, req *rpcpb.AddCoordinatorRequest) error {
+	id := req.Id
+	addr := req.Address
+	r, err := c.ask.ClusterAt(ctx, addr)
+	if err != nil {
 		return fmt.Errorf("admit coordinator %s: it must answer at its address: %w", addr, err)
-	} else if r.SelfId != id {
+	}
+	if r.SelfId != id {
 		return fmt.Errorf("admit coordinator %s: %w: its id is %s, not %s", addr, errWrongNode, r.SelfId, id)
+	}
+	own := c.describeSelf()
+	asksForOther := req.ClusterId != nil && *req.ClusterId != own.ClusterId && !r.Member
+	if asksForOther || client.AreDifferentClusters(own, r) {
+		return fmt.Errorf("admit coordinator %s: %w", addr, errOtherCluster)
 	}
 	server, at := raft.ServerID(id), raft.ServerAddress(addr)
 	if id == c.disk.id {
-		// the leader itself: it does not replicate to its own entry, so the entry can change
-		if err := c.raft.AddVoter(server, at, 0, membershipTimeout).Error(); err != nil {
+		if err := c.correctOwnAddress(); err != nil {
 			return fmt.Errorf("%w: change the address of the leader: %w", errNotLeader, err)
 		}
 		return nil

@@ -56,6 +56,7 @@ type Config struct {
 	Raft      Raft
 	// how often Raft looks whether the log should be compacted; 0: every 30 s
 	compactEvery time.Duration
+	disk         diskOptions
 
 	Log *slog.Logger // nil: no log messages
 	// Decided is called with the time that a decision of the leader took. nil: nothing is called.

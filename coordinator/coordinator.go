@@ -70,8 +70,11 @@ func Start(cfg Config) (*Coordinator, error) {
 func (c *Coordinator) startParts() error {
 	logger := raftLogger(c.cfg.Log)
 	var err error
-	if c.disk, err = openDisk(c.cfg.Dir, logger); err != nil {
+	if c.disk, err = openDisk(c.cfg.Dir, logger, c.cfg.disk); err != nil {
 		return err
+	}
+	for _, damage := range c.disk.mended {
+		c.cfg.Log.Warn("mended the directory from its other files; nothing was lost, but check the disk", "damage", damage)
 	}
 	c.disk.log.fatal = c.cancel
 	l, err := c.cfg.Listen(c.cfg.Bind)
@@ -89,11 +92,11 @@ func (c *Coordinator) startParts() error {
 		&c.moved, 5*c.cfg.Raft.Heartbeat, logger)
 	c.fsm = newFSM(c.changed, c.cancel)
 	// Raft reads the newest entry before each message to a follower.
-	entries, err := raft.NewLogCache(cachedEntries, c.disk.log)
+	entries, err := raft.NewLogCache(cachedEntries, checkedLog{c.disk.log})
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	err = catchDamage(func() (err error) {
+	err = catchDamage(c.cfg.Dir, func() (err error) {
 		c.raft, err = raft.NewRaft(c.raftConfig(logger), c.fsm, entries, c.disk.log, c.disk.snapshots, c.net)
 		return err
 	})
@@ -108,6 +111,7 @@ func (c *Coordinator) startParts() error {
 	c.leads.Go(c.leadTerms)
 	c.running.Go(c.assembleCluster)
 	c.running.Go(c.compareFlags)
+	c.running.Go(c.watchOtherClusters)
 	c.running.Go(c.adaptElections)
 	c.cfg.Log.Info("coordinator serves", "address", c.addr, "id", c.disk.id)
 	return nil

@@ -31,7 +31,7 @@ func TestDamagedDatabaseIsNamed(t *testing.T) {
 		if err := os.WriteFile(path, damage(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := openDisk(dir, hclog.NewNullLogger()); !errors.Is(err, errPartLost) {
+		if _, err := openDisk(dir, hclog.NewNullLogger(), diskOptions{}); !errors.Is(err, errPartLost) {
 			t.Errorf("%s: %v; want %v", name, err, errPartLost)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func TestTruncatedLogIsReadable(t *testing.T) {
 	dir := t.TempDir()
 	open := func() *disk {
-		d, err := openDisk(dir, hclog.NewNullLogger())
+		d, err := openDisk(dir, hclog.NewNullLogger(), diskOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,8 @@ func TestTruncatedLogIsReadable(t *testing.T) {
 // Neither a start nor a backup may continue from the rest of the log.
 func TestLostSnapshots(t *testing.T) {
 	dir := t.TempDir()
-	d, err := openDisk(dir, hclog.NewNullLogger())
+	// Each entry gets a file of its own, so that compaction really deletes it.
+	d, err := openDisk(dir, hclog.NewNullLogger(), diskOptions{segmentSize: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,6 +63,9 @@ func TestLostSnapshots(t *testing.T) {
 	}
 	if err := errors.Join(d.log.DeleteRange(1, 5), d.close()); err != nil {
 		t.Fatal(err)
+	}
+	if _, err := verifyDirectory(dir); !errors.Is(err, errPartLost) {
+		t.Errorf("start: %v; expected %v", err, errPartLost)
 	}
 	if index, err := BackUpDir(dir, io.Discard); err == nil || !strings.Contains(err.Error(), "no snapshot has entries 1 to 5") {
 		t.Errorf("backup up to entry %d: %v", index, err)

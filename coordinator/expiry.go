@@ -31,7 +31,7 @@ func (l *leadership) expireJobs(ctx context.Context) error {
 	}
 	ahead := l.c.measureStoreClock(ctx)
 	storeNow := l.c.cfg.Now().Add(ahead)
-	expired = slices.DeleteFunc(expired, func(j *logpb.Job) bool { return storeNow.Sub(time.UnixMilli(j.EndedMs)) < keep })
+	expired = slices.DeleteFunc(expired, func(j *logpb.Job) bool { return storeNow.Sub(time.UnixMilli(findKeptSince(v, j))) < keep })
 	var free []*logpb.Job
 	var problem error
 	for _, r := range l.c.planStores(ctx, expired, listOthers(v, expired), ahead) {
@@ -51,10 +51,16 @@ func (l *leadership) expireJobs(ctx context.Context) error {
 	return errors.Join(problem, l.beginDeletion(free, true))
 }
 
+// findKeptSince returns the time from which --keep-ended counts for an ended job, in Unix
+// milliseconds. It begins anew with a restore, because the backup may lack a "job keep".
+func findKeptSince(v state.View, j *logpb.Job) int64 {
+	return max(j.EndedMs, v.LastRestore().GetTimeMs())
+}
+
 // listExpired returns the jobs that have ended before a time, and that no one keeps.
 func listExpired(v state.View, before time.Time) (expired []*logpb.Job) {
 	for j := range v.Jobs() {
-		if state.Ended(j) && !j.Deleting && !j.Kept && j.EndedMs < before.UnixMilli() && len(expired) < maxDeleted {
+		if state.Ended(j) && !j.Deleting && !j.Kept && findKeptSince(v, j) < before.UnixMilli() && len(expired) < maxDeleted {
 			expired = append(expired, j)
 		}
 	}
@@ -97,7 +103,7 @@ func (l *leadership) findExpiry(j *logpb.Job) int64 {
 	if keep == 0 || j.Kept || !state.Ended(j) || l.c.fsm.View().Job(j.Id) == nil {
 		return 0
 	}
-	return j.EndedMs + keep.Milliseconds()
+	return findKeptSince(l.c.fsm.View(), j) + keep.Milliseconds()
 }
 
 // clockNoise is the difference between two clocks that a store cannot measure: its times may be

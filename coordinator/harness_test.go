@@ -55,14 +55,21 @@ func testCluster(t *testing.T, n int, f func(*testing.T, *cluster)) {
 
 // testConfiguredCluster is testCluster with a function that changes the configuration of each node.
 func testConfiguredCluster(t *testing.T, n int, tune func(*Config), f func(*testing.T, *cluster)) {
+	testStoppedCluster(t, n, tune, func(t *testing.T, c *cluster) {
+		for _, p := range c.peers {
+			c.startNode(p)
+		}
+		f(t, c)
+	})
+}
+
+// testStoppedCluster is testConfiguredCluster for a test that starts the nodes itself.
+func testStoppedCluster(t *testing.T, n int, tune func(*Config), f func(*testing.T, *cluster)) {
 	dir := t.TempDir()
 	faketime.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, net: memnet.New(), dir: dir, nodes: map[string]*Coordinator{}, tune: tune}
 		for i := range n {
 			c.peers = append(c.peers, fmt.Sprintf("127.0.0.1:%d", 7001+i))
-		}
-		for _, p := range c.peers {
-			c.startNode(p)
 		}
 		if n > 0 {
 			c.tool = c.newClient("tool", identitytest.Admin(t, testKeys))

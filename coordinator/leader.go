@@ -25,6 +25,7 @@ type leadership struct {
 	c      *Coordinator
 	term   uint64
 	since  time.Time
+	index  uint64        // of the last entry that earlier leaders have added to the state
 	began  time.Time     // as since, by the clock that only measures durations
 	events chan event    // shared; bounded, so that workers wait in their streams
 	done   chan struct{} // shared; closed when the term is over
@@ -122,6 +123,9 @@ func (c *Coordinator) leadTerm() (again bool) {
 		c.cfg.Log.Debug("lost leadership before the first decision", "error", err)
 		return false
 	}
+	if err := c.correctOwnAddress(); err != nil {
+		c.cfg.Log.Debug("the leader's address was not corrected", "error", err)
+	}
 	if c.ctx.Err() != nil {
 		return false
 	}
@@ -129,7 +133,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 		return true // leadership was lost and won again before the barrier
 	}
 	l := &leadership{
-		c: c, term: term, began: time.Now(), since: c.cfg.Now(), events: make(chan event, maxEvents),
+		c: c, term: term, index: c.fsm.View().Index, began: time.Now(), since: c.cfg.Now(), events: make(chan event, maxEvents),
 		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
 		workers: map[string]schedule.Worker{}, jobs: map[string]*trackedJob{}, counting: make(chan struct{}, 1),

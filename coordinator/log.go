@@ -1,36 +1,30 @@
 package coordinator
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
-	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
-	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
+	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 )
 
 // nodeLog is Raft's log on disk. The entries lie in segment files. A database has the list of
-// segments, the node's id, and Raft's term and vote.
+// segments, the node's id, and Raft's term and vote. The witness learns of each change.
 type nodeLog struct {
 	*wal.WAL
-	meta *metadb.BoltMetaDB // the database; the log does not close it
-	dir  string
+	meta    metaStore // the database; the log does not close it
+	witness *witness
+	dir     string
 	// the directory that was opened
 	opened os.FileInfo
-	// newSegment is set when the next entry will be the first of a segment
-	newSegment atomic.Bool
 	// fatal is called when the log cannot take entries any more
 	fatal func(error)
 	speed diskSpeed
@@ -40,46 +34,45 @@ type nodeLog struct {
 
 const segmentSize = 8 << 20 // segments are allocated whole
 
-// keyStored is the key of an index that the log has reached. The database keeps this index when a
-// segment file is lost.
-var keyStored = []byte("ringleader-stored")
-
-func openLog(dir string, logger hclog.Logger) (l *nodeLog, err error) {
-	l = &nodeLog{meta: &metadb.BoltMetaDB{}, dir: dir, fatal: func(error) {}}
-	l.newSegment.Store(true)
+func openLog(dir string, w *witness, logger hclog.Logger, o diskOptions) (l *nodeLog, err error) {
+	l = &nodeLog{meta: metaStore{&metadb.BoltMetaDB{}, o.afterWrite}, witness: w, dir: dir, fatal: func(error) {}}
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	if l.opened, err = os.Stat(dir); err != nil {
 		return nil, err
 	}
-	err = catchDamage(func() (err error) {
-		if err := replaceSealedTail(dir, l.meta); err != nil {
-			return err
-		}
-		l.WAL, err = wal.Open(dir, wal.WithMetaStore(l.meta), wal.WithSegmentSize(segmentSize),
-			wal.WithLogger(logger), wal.WithMetricsCollector(l))
+	err = catchDamage(dir, func() (err error) {
+		l.WAL, err = wal.Open(dir, wal.WithMetaStore(l.meta), wal.WithSegmentSize(o.segmentSize), wal.WithLogger(logger))
 		return err
 	})
 	if err != nil {
-		return nil, errors.Join(l.explainByDisk(err), l.meta.Close())
+		return nil, errors.Join(err, l.meta.Close())
 	}
 	return l, nil
 }
 
-// Close implements io.Closer.
-func (l *nodeLog) Close() error { return errors.Join(l.WAL.Close(), l.meta.Close()) }
-
-// IncrementCounter implements metrics.Collector, through which the log tells that it has begun a
-// new segment.
-func (l *nodeLog) IncrementCounter(name string, _ uint64) {
-	if name == "segment_rotations" || name == "tail_truncations" {
-		l.newSegment.Store(true)
-	}
+// metaStore is raft-wal's database, with calls of diskOptions.afterWrite.
+type metaStore struct {
+	*metadb.BoltMetaDB
+	afterWrite func()
 }
 
-// SetGauge implements metrics.Collector.
-func (l *nodeLog) SetGauge(string, uint64) {}
+// CommitState implements types.MetaStore.
+func (m metaStore) CommitState(list types.PersistentState) error {
+	m.afterWrite() // raft-wal may just have sealed a segment
+	defer m.afterWrite()
+	return m.BoltMetaDB.CommitState(list)
+}
+
+// SetStable implements types.MetaStore.
+func (m metaStore) SetStable(key, value []byte) error {
+	defer m.afterWrite()
+	return m.BoltMetaDB.SetStable(key, value)
+}
+
+// Close implements io.Closer.
+func (l *nodeLog) Close() error { return errors.Join(l.WAL.Close(), l.meta.Close()) }
 
 // StoreLog implements raft.LogStore.
 func (l *nodeLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
@@ -91,34 +84,18 @@ func (l *nodeLog) StoreLogs(entries []*raft.Log) error {
 		l.fatal(err)
 		return err
 	}
-	first := l.newSegment.Swap(false)
 	err := l.speed.measure(func() error { return l.WAL.StoreLogs(entries) })
-	if err == nil && first {
-		err = l.SetUint64(keyStored, entries[len(entries)-1].Index)
+	if err == nil {
+		l.witness.afterWrite()
+		err = l.witness.recordProgress(func(t *testimony) { t.Index = entries[len(entries)-1].Index })
 	}
 	if err == nil {
 		return nil
 	}
-	if first {
-		l.newSegment.Store(true)
-	}
 	transient := isTransient(err)
-	err = l.explainByDisk(fmt.Errorf("append to the log: %w", err))
+	err = explainByDisk(l.dir, fmt.Errorf("append to the log: %w", err))
 	if !transient {
 		l.fatal(err)
-	}
-	return err
-}
-
-// explainByDisk adds to an error that the disk is full, if it is. The log begins new segments in
-// the background, and later appends fail without the cause.
-func (l *nodeLog) explainByDisk(err error) error {
-	disk := syscall.Statfs_t{}
-	if statErr := syscall.Statfs(l.dir, &disk); statErr != nil {
-		return err
-	}
-	if free := disk.Bavail * uint64(disk.Bsize); free < segmentSize {
-		return fmt.Errorf("the disk of %s is full: %d bytes are free, want at least %d: delete other files, and start the coordinator again if it has ended: %w", l.dir, free, segmentSize, err)
 	}
 	return err
 }
@@ -143,11 +120,11 @@ func isTransient(err error) bool {
 }
 
 // DeleteRange implements raft.LogStore. A follower deletes the end of its log if the leader has
-// other entries.
+// other entries. The witness must learn that first, or a power cut would look like damage.
 func (l *nodeLog) DeleteRange(first, last uint64) error {
-	stored, err := l.GetUint64(keyStored)
-	if end, lastErr := l.LastIndex(); err == nil && lastErr == nil && last >= end && stored >= first {
-		err = l.SetUint64(keyStored, first-1)
+	end, err := l.LastIndex()
+	if err == nil && first <= end && end <= last {
+		err = l.witness.record(func(t *testimony) { t.Index = max(first, 1) - 1 })
 	}
 	if err != nil {
 		return fmt.Errorf("delete entries %d to %d of the log: %w", first, last, err)
@@ -155,82 +132,32 @@ func (l *nodeLog) DeleteRange(first, last uint64) error {
 	return l.WAL.DeleteRange(first, last)
 }
 
-// errPartLost means that a node's directory lacks entries that the node had. The node may have
-// acknowledged the lost entries, so it must not vote.
-var errPartLost = errors.New("part of the directory was lost; empty it, and the node joins as a new one. " +
-	"If no majority of the coordinators is intact, keep it, and see ringleader coordinator restore --help")
+// checkedLog is the log as Raft reads it. It ends a node whose disk is damaged while the node runs,
+// since a leader would otherwise copy the damaged entry to the intact disks of its followers.
+type checkedLog struct{ *nodeLog }
 
-// checkEntries returns errPartLost if entries are missing between the newest snapshot and the log,
-// or if both end before an entry that was stored.
-func (l *nodeLog) checkEntries(snapshot uint64) error {
-	first, errFirst := l.FirstIndex()
-	last, errLast := l.LastIndex()
-	stored, errStored := l.GetUint64(keyStored)
-	if err := errors.Join(errFirst, errLast, errStored); err != nil {
-		return err
-	}
-	if first > snapshot+1 {
-		return fmt.Errorf("the log begins at entry %d, and no snapshot has entries %d to %d: %w",
-			first, snapshot+1, first-1, errPartLost)
-	}
-	if end := max(last, snapshot); end < stored {
-		return fmt.Errorf("the log ends at entry %d, but entry %d was stored: %w", end, stored, errPartLost)
-	}
-	return nil
-}
-
-// replaceSealedTail repairs a log whose process ended while the log began a new segment. The last
-// segment is then complete, but the list of segments still says that entries can be appended to it,
-// and every append would fail. The entries are copied into a larger segment that replaces the old
-// one.
-func replaceSealedTail(dir string, meta *metadb.BoltMetaDB) error {
-	state, err := meta.Load(dir)
-	if err != nil || len(state.Segments) == 0 {
-		return err
-	}
-	old := &state.Segments[len(state.Segments)-1]
-	if !old.SealTime.IsZero() {
-		return nil
-	}
-	files := segment.NewFiler(dir, fs.New())
-	tail, err := files.RecoverTail(*old)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil // the log creates the file
-	}
-	if err != nil {
-		return err
-	}
-	defer tail.Close() // only read
-	if sealed, _, err := tail.Sealed(); err != nil || !sealed {
-		return err
-	}
-	replacement := *old
-	replacement.ID, replacement.SizeLimit, replacement.CreateTime = state.NextSegmentID, old.SizeLimit+segmentSize, time.Now()
-	if err := files.Delete(replacement.BaseIndex, replacement.ID); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err // left by an earlier attempt
-	}
-	if err := copySegment(files, tail, replacement); err != nil {
-		return fmt.Errorf("copy segment %s: %w", filepath.Join(dir, segment.FileName(*old)), err)
-	}
-	*old = replacement
-	state.NextSegmentID++
-	return meta.CommitState(state)
-}
-
-// copySegment writes all entries of a segment into a new one.
-func copySegment(files *segment.Filer, from types.SegmentWriter, info types.SegmentInfo) error {
-	var entries []types.LogEntry
-	for i := info.BaseIndex; i <= from.LastIndex(); i++ {
-		entry, err := from.GetLog(i)
-		if err != nil {
-			return fmt.Errorf("entry %d: %w", i, err)
+// GetLog implements raft.LogStore.
+func (l checkedLog) GetLog(index uint64, entry *raft.Log) error {
+	var unavailable error
+	damage := catchDamage(l.dir, func() error {
+		err := l.WAL.GetLog(index, entry)
+		switch {
+		case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, wal.ErrClosed), errors.Is(err, os.ErrClosed):
+			unavailable = err // compaction has deleted the entry, or the node stops
+			return nil
+		case err == nil && entry.Index != index:
+			err = fmt.Errorf("entry %d stands in its place", entry.Index)
+		case err == nil && entry.Type == raft.LogCommand:
+			err = state.CheckEntry(entry.Data)
 		}
-		entries = append(entries, types.LogEntry{Index: i, Data: bytes.Clone(entry.Bs)})
-		entry.Close()
+		if err != nil {
+			return describeDamage(l.dir, "is damaged at entry %d (%v)", index, err)
+		}
+		return nil
+	})
+	if damage != nil {
+		l.fatal(damage)
+		return damage
 	}
-	to, err := files.Create(info)
-	if err != nil {
-		return err
-	}
-	return errors.Join(to.Append(entries), to.Close())
+	return unavailable
 }

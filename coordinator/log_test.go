@@ -18,7 +18,7 @@ import (
 
 func mustOpenDisk(t *testing.T, dir string) *disk {
 	t.Helper()
-	d, err := openDisk(dir, hclog.NewNullLogger())
+	d, err := openDisk(dir, hclog.NewNullLogger(), diskOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,15 +75,22 @@ func TestLogSurvivesAKillBetweenSegments(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			witnessed, err := os.ReadFile(filepath.Join(dir, witnessFile))
+			if err != nil {
+				t.Fatal(err)
+			}
 			d.storeEntries(t, 10, size)
 			d.storeEntries(t, 11, size) // waits until the second segment is there
 			d.mustClose(t)
-			if err := os.WriteFile(list, before, 0o600); err != nil {
+			if err := errors.Join(os.WriteFile(list, before, 0o600), os.WriteFile(filepath.Join(dir, witnessFile), witnessed, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 			segments, err := filepath.Glob(filepath.Join(dir, "log", "*.wal"))
 			if err != nil || len(segments) != 2 {
 				t.Fatalf("segments %v, %v", segments, err)
+			}
+			if err := os.Remove(segments[1]); err != nil { // it is created after the list knows it
+				t.Fatal(err)
 			}
 			clearEnd(t, segments[0], c.damage)
 			for range 2 {
@@ -143,7 +150,7 @@ func TestNodeWithoutItsLogDoesNotStart(t *testing.T) {
 				if err := damage(segments[len(segments)-1]); err != nil {
 					t.Fatal(err)
 				}
-				if d, err := openDisk(dir, hclog.NewNullLogger()); err == nil {
+				if d, err := openDisk(dir, hclog.NewNullLogger(), diskOptions{}); err == nil {
 					last, _ := d.log.LastIndex()
 					d.mustClose(t)
 					t.Fatalf("the node starts with %d of %d entries", last, entries)

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 
+	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
@@ -12,9 +13,17 @@ import (
 // listMemberAddresses returns the addresses that workers and clients learn from the leader.
 func (c *Coordinator) listMemberAddresses() (addresses []string) {
 	for _, n := range c.members() {
-		addresses = append(addresses, string(n.Address))
+		addresses = append(addresses, c.findAddress(n))
 	}
 	return addresses
+}
+
+// findAddress returns the address of a member. The log may have an old one for this node.
+func (c *Coordinator) findAddress(n raft.Server) string {
+	if string(n.ID) == c.disk.id {
+		return c.addr
+	}
+	return string(n.Address)
 }
 
 // announceMembers adds the coordinators' addresses to each answer of the leader. That includes

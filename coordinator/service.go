@@ -228,9 +228,12 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 		Stores: new(strings.ToValidUTF8(s.c.cfg.Stores, "?")), RaftHeartbeatMs: new(s.c.cfg.Raft.Heartbeat.Milliseconds()),
 		RingGrpc: new(s.c.cfg.Policy.GRPCRing),
 	}
+	restore := s.c.fsm.View().LastRestore()
+	out.ClusterId = restore.GetClusterId()
+	out.RestoredMs = restore.GetTimeMs()
 	for _, n := range servers {
 		out.Coordinators = append(out.Coordinators,
-			&rpcpb.CoordinatorInfo{Id: string(n.ID), Address: string(n.Address), Voter: n.Suffrage == 0})
+			&rpcpb.CoordinatorInfo{Id: string(n.ID), Address: s.c.findAddress(n), Voter: n.Suffrage == 0})
 	}
 	slices.SortFunc(out.Coordinators, func(a, b *rpcpb.CoordinatorInfo) int {
 		return strings.Compare(a.Address, b.Address)
@@ -274,7 +277,11 @@ func (s *service) AddCoordinator(
 	if _, err := s.confirmLeader(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.c.admitNode(ctx, req.Id, req.Address); err != nil {
+	err := s.c.admitNode(ctx, req)
+	if errors.Is(err, errOtherCluster) {
+		// With this code, the node goes on to look for its own leader.
+		return nil, status.Error(codes.Aborted, err.Error())
+	} else if err != nil {
 		return nil, grpcError(err)
 	}
 	return &rpcpb.AddCoordinatorResponse{}, nil

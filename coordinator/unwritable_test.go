@@ -22,7 +22,7 @@ func TestFullDiskIsNoDamage(t *testing.T) {
 	config.LogOutput = io.Discard
 	store := fullStore{raft.NewInmemStore()}
 	_, transport := raft.NewInmemTransport("")
-	err := catchDamage(func() error {
+	err := catchDamage("log", func() error {
 		_, err := raft.NewRaft(config, nil, store, store, raft.NewInmemSnapshotStore(), transport)
 		return err
 	})

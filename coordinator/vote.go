@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"sync/atomic"
@@ -21,59 +22,106 @@ const (
 // directory may go back to such a version and return, so the vote of the later term counts.
 var keyVote = []byte("ringleader-vote")
 
+// ballot is what a node must remember in order to vote at most once in a term. The database and the
+// witness each have a copy.
+type ballot struct {
+	ID   string `json:"id"`
+	Term uint64 `json:"term"`
+	Vote vote   `json:"vote"`
+}
+
+// vote is a node's newest vote, or the zero value.
+type vote struct {
+	Term      uint64 `json:"term"`
+	Candidate string `json:"candidate"`
+}
+
+// encode returns the value of keyVote.
+func (v vote) encode() []byte {
+	return append(binary.BigEndian.AppendUint64(nil, v.Term), v.Candidate...)
+}
+
+// mergeBallots returns the newest term and vote of two copies. The database is written first, so it
+// may be ahead of the witness. But it has no checksum, so the witness wins any other difference.
+func mergeBallots(stored, witnessed ballot) ballot {
+	merged := witnessed
+	merged.Term = max(stored.Term, witnessed.Term)
+	if stored.Vote.Term > witnessed.Vote.Term && stored.Vote.Term <= stored.Term {
+		merged.Vote = stored.Vote
+	}
+	return merged
+}
+
 // SetUint64 implements raft.StableStore.
 func (l *nodeLog) SetUint64(key []byte, value uint64) error {
 	if string(key) == keyVoteTerm {
 		l.voteTerm = value
 		return nil
 	}
-	return l.speed.measure(func() error { return l.WAL.SetUint64(key, value) })
+	return l.speed.measure(func() error {
+		if err := l.WAL.SetUint64(key, value); err != nil || !bytes.Equal(key, keyTerm) {
+			return err
+		}
+		return l.witness.recordProgress(func(t *testimony) { t.Term = value })
+	})
 }
 
 // Set implements raft.StableStore.
 func (l *nodeLog) Set(key, value []byte) error {
-	if string(key) == keyVoteCandidate {
-		key, value = keyVote, append(binary.BigEndian.AppendUint64(nil, l.voteTerm), value...)
+	if string(key) != keyVoteCandidate {
+		return l.speed.measure(func() error { return l.WAL.Set(key, value) })
 	}
-	return l.speed.measure(func() error { return l.WAL.Set(key, value) })
+	cast := vote{Term: l.voteTerm, Candidate: string(value)}
+	return l.speed.measure(func() error {
+		if err := l.WAL.Set(keyVote, cast.encode()); err != nil {
+			return err
+		}
+		return l.witness.recordProgress(func(t *testimony) { t.Vote = cast })
+	})
 }
 
 // GetUint64 implements raft.StableStore.
 func (l *nodeLog) GetUint64(key []byte) (uint64, error) {
 	if string(key) == keyVoteTerm {
-		term, _, err := l.getVote()
-		return term, err
+		v, err := readVote(l.WAL.Get)
+		return v.Term, err
 	}
 	return l.WAL.GetUint64(key)
 }
 
 // Get implements raft.StableStore.
 func (l *nodeLog) Get(key []byte) ([]byte, error) {
-	if string(key) == keyVoteCandidate {
-		_, candidate, err := l.getVote()
-		return candidate, err
+	if string(key) != keyVoteCandidate {
+		return l.WAL.Get(key)
 	}
-	return l.WAL.Get(key)
+	v, err := readVote(l.WAL.Get)
+	if v.Candidate == "" {
+		return nil, err // Raft tells nil from an empty candidate
+	}
+	return []byte(v.Candidate), err
 }
 
-// getVote returns the newest stored vote. Without one, the term is 0 and the candidate nil.
-func (l *nodeLog) getVote() (term uint64, candidate []byte, err error) {
-	formerTerm, errTerm := l.WAL.GetUint64([]byte(keyVoteTerm))
-	former, errFormer := l.WAL.Get([]byte(keyVoteCandidate))
-	vote, errVote := l.WAL.Get(keyVote)
-	if err := errors.Join(errTerm, errFormer, errVote); err != nil {
-		return 0, nil, err
+// readVote returns the newest vote in a database.
+func readVote(get func(key []byte) ([]byte, error)) (vote, error) {
+	encodedTerm, errTerm := get([]byte(keyVoteTerm))
+	formerTerm, errNumber := decodeNumber(encodedTerm)
+	formerCandidate, errFormer := get([]byte(keyVoteCandidate))
+	encoded, errVote := get(keyVote)
+	if err := errors.Join(errTerm, errNumber, errFormer, errVote); err != nil {
+		return vote{}, err
 	}
-	if len(vote) == 0 {
-		return formerTerm, former, nil
+	former := vote{Term: formerTerm, Candidate: string(formerCandidate)}
+	if len(encoded) == 0 {
+		return former, nil
 	}
-	if len(vote) < 8 {
-		return 0, nil, errors.New("the stored vote is incomplete")
+	if len(encoded) < 8 {
+		return vote{}, errors.New("the stored vote is incomplete")
 	}
-	if term = binary.BigEndian.Uint64(vote); formerTerm > term {
-		return formerTerm, former, nil
+	present := vote{Term: binary.BigEndian.Uint64(encoded), Candidate: string(encoded[8:])}
+	if former.Term > present.Term {
+		return former, nil
 	}
-	return term, vote[8:], nil
+	return present, nil
 }
 
 // diskSpeed measures how long the disk needs to make a write durable.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -12,11 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/coordinator"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
-	"github.com/ringleader-dev/ringleader/internal/atomicfile"
-	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -30,7 +26,8 @@ the exit code is 4.
 
 STATE is leads, follows, listens (a follower without a vote yet), waits (not yet
 a member), away (a member that does not answer) or unknown (an address of
---coordinators that does not answer and is not a member's).
+--coordinators that is not a member's). A coordinator whose cluster a restore has
+replaced is unknown too, and a warning says what to do with it.
 
 A warning names each coordinator whose --stores, --ring-encryption, --ring-transport,
 --keep-ended or --raft-heartbeat differs from the leader's.`,
@@ -54,6 +51,9 @@ A warning names each coordinator whose --stores, --ring-encryption, --ring-trans
 			return row
 		})
 		for _, c := range list {
+			if c.OtherCluster {
+				fmt.Fprintf(stderr, "ringleader: warning: coordinator %s: %s\n", c.Address, printable.Escape(c.Error))
+			}
 			if c.Differences != "" {
 				fmt.Fprintf(stderr, "ringleader: warning: coordinator %s: %s\n", c.Address, printable.Escape(c.Differences))
 			}
@@ -102,44 +102,4 @@ member again automatically, even if its disk was lost.`,
 		}
 		return err
 	})
-}
-
-func coordinatorBackup() *cobra.Command {
-	var cluster clusterFlags
-	var dir string
-	cmd := &cobra.Command{
-		Use: "backup FILE", Short: "Copy all jobs and their histories to a file",
-		Long: `
-The file contains what the coordinators store: jobs, workers and the list of
-checkpoints. "ringleader coordinator restore" makes a new cluster from it.
-
-If no majority of the coordinators can run, --data-dir reads the directory of a
-stopped one. The command prints the last entry in the copy: use the directory
-with the highest number.`,
-		Example: "  ringleader coordinator backup cluster.backup\n  ringleader coordinator backup cluster.backup --data-dir /var/lib/ringleader",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if dir != "" {
-				var copied bytes.Buffer
-				index, err := coordinator.BackUpDir(dir, &copied)
-				if err == nil {
-					err = atomicfile.WriteFile(args[0], copied.Bytes(), 0o600)
-				}
-				if err != nil {
-					return exitcode.With(exitcode.Input, fmt.Errorf("back up %s: %w", dir, err))
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: up to entry %d\n", args[0], index)
-				return err
-			}
-			return cluster.withClient(func(cl *client.Client) error {
-				copied, err := cl.BackUp(cmd.Context())
-				if err != nil {
-					return exitcode.WithStatus(err)
-				}
-				return exitcode.With(exitcode.Input, atomicfile.WriteFile(args[0], copied, 0o600))
-			})
-		},
-	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "DIR: directory of a stopped coordinator, instead of a running cluster")
-	cluster.registerFlags(cmd)
-	return cmd
 }

@@ -24,7 +24,8 @@ func coordinatorRestore() *cobra.Command {
 		Long: `
 Stop all coordinators of the old cluster first. Then start a coordinator on the
 new directory, and more of them on empty directories with --join. Workers reconnect
-automatically, and jobs continue.
+automatically, and jobs continue. A coordinator that returns with its old
+directory cannot join the new cluster, and "ringleader coordinator list" names it.
 
 A restore undoes everything since the backup, including token revocations. The command
 tells you what to repeat.`,
@@ -77,6 +78,7 @@ func describeRestore(w io.Writer, v state.View) {
     Deleted jobs are back without their files.
   * Later jobs are forgotten. Their stores stay, and --resume STORE continues them.
   * Later changes of queues, of secrets and of jobs are lost, and so is each "ringleader job keep".
+    Repeat it in time: --keep-ended counts from now for all jobs of the backup.
 `)
 	if n := len(slices.Collect(v.Secrets())); n > 0 {
 		fmt.Fprintf(w, `The backup has %d secrets, which are sealed with the cluster key of its time. If the key has changed since,

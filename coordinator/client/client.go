@@ -243,8 +243,12 @@ func (c *Client) ClusterAt(ctx context.Context, addr string) (*rpcpb.ClusterResp
 
 // AddCoordinator asks the leader to admit a new node.
 func (c *Client) AddCoordinator(ctx context.Context, id, addr string) error {
-	_, err := callLeader(ctx, c, "add coordinator "+addr,
-		rpcpb.CoordinatorServiceClient.AddCoordinator, &rpcpb.AddCoordinatorRequest{Id: id, Address: addr})
+	return c.RequestAdmission(ctx, &rpcpb.AddCoordinatorRequest{Id: id, Address: addr})
+}
+
+// RequestAdmission is AddCoordinator with all fields of the request.
+func (c *Client) RequestAdmission(ctx context.Context, req *rpcpb.AddCoordinatorRequest) error {
+	_, err := callLeader(ctx, c, "add coordinator "+req.Address, rpcpb.CoordinatorServiceClient.AddCoordinator, req)
 	return err
 }
 

@@ -18,11 +18,12 @@ import (
 type Coordinator struct {
 	Address string `json:"address"`
 	// State is leads, follows, listens (a follower without a vote yet), waits (not yet a member),
-	// away (a member that does not answer) or unknown (no answer, and no member has this address).
+	// away (a member that does not answer) or unknown (no member has this address, and it does not
+	// answer or belongs to a different cluster).
 	State string `json:"state"`
 	Index uint64 `json:"index"` // of the newest log entry that the coordinator has applied
 	ID    string `json:"id,omitempty"`
-	Error string `json:"error,omitempty"` // of a coordinator that is away
+	Error string `json:"error,omitempty"` // of a coordinator that is away or unknown
 	// KeepEndedSeconds is its --keep-ended. It is missing without the flag, and for earlier
 	// versions.
 	KeepEndedSeconds int64 `json:"keep_ended_s,omitempty"`
@@ -30,13 +31,14 @@ type Coordinator struct {
 	Differences string `json:"differences,omitempty"`
 	// LostLog says that it has an empty directory, and the address of a voter that had a log.
 	LostLog bool `json:"lost_log,omitempty"`
+	// OtherCluster says that it belongs to a cluster which a restore from a backup has replaced.
+	OtherCluster bool `json:"other_cluster,omitempty"`
 }
 
 // ListCoordinators asks each coordinator, so it also works without a leader. It returns an error
 // only if the caller is refused or ctx ends.
 func ListCoordinators(ctx context.Context, cl *client.Client) ([]Coordinator, error) {
-	var list []Coordinator
-	all := cl.DescribeAll(ctx)
+	all, list := separateReplaced(cl.DescribeAll(ctx))
 	for _, d := range all {
 		if status.Code(d.Err) == codes.Unauthenticated || ctx.Err() != nil {
 			return nil, cmp.Or(d.Err, ctx.Err())
@@ -57,7 +59,26 @@ func ListCoordinators(ctx context.Context, cl *client.Client) ([]Coordinator, er
 			})
 		}
 	}
+	slices.SortFunc(list, func(a, b Coordinator) int { return strings.Compare(a.Address, b.Address) })
 	return list, nil
+}
+
+// separateReplaced takes the coordinators out whose cluster a later restore has replaced.
+func separateReplaced(all []client.Description) (rest []client.Description, replaced []Coordinator) {
+	latest := slices.MaxFunc(all, func(a, b client.Description) int {
+		return cmp.Compare(a.Cluster.GetRestoredMs(), b.Cluster.GetRestoredMs())
+	})
+	for _, d := range all {
+		if d.Err != nil || latest.Err != nil || !client.AreDifferentClusters(d.Cluster, latest.Cluster) {
+			rest = append(rest, d)
+			continue
+		}
+		replaced = append(replaced, Coordinator{
+			Address: d.Address, State: "unknown", Index: d.Cluster.AppliedIndex, ID: d.Cluster.SelfId,
+			OtherCluster: true, Error: "it " + client.DescribeReplaced(latest.Address, latest.Cluster),
+		})
+	}
+	return rest, replaced
 }
 
 // describeDifferences compares a coordinator with the leader, or else with the first that answers.

@@ -21,6 +21,7 @@ var grpcHomes = []string{
 var moduleHomes = map[string][]string{
 	"github.com/hashicorp/raft":         {"coordinator"},
 	"github.com/hashicorp/raft-wal":     {"coordinator"},
+	"go.etcd.io/bbolt":                  {"coordinator"}, // raft-wal's database
 	"github.com/hashicorp/go-hclog":     {"coordinator"}, // Raft's logger
 	"github.com/anishathalye/porcupine": {"coordinator"}, // for tests of linearizability
 	"github.com/minio/minio-go/v7":      {"checkpoints/s3"},

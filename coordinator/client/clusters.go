@@ -1,0 +1,28 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// AreDifferentClusters reports whether a restore from a backup separates two coordinators. A
+// version before 0.11 forgets the id of its cluster, so two coordinators also belong together if
+// one of them lists the other as a member.
+func AreDifferentClusters(a, b *rpcpb.ClusterResponse) bool {
+	return a.Member && b.Member && a.ClusterId != b.ClusterId && !listsMember(a, b.SelfId) && !listsMember(b, a.SelfId)
+}
+
+func listsMember(r *rpcpb.ClusterResponse, id string) bool {
+	return slices.ContainsFunc(r.Coordinators, func(n *rpcpb.CoordinatorInfo) bool { return n.Id == id })
+}
+
+// DescribeReplaced continues a sentence about a coordinator whose cluster a restore has replaced.
+// successor is the answer of the coordinator at addr, which belongs to the restored cluster.
+func DescribeReplaced(addr string, successor *rpcpb.ClusterResponse) string {
+	restored := time.UnixMilli(successor.RestoredMs).UTC().Format(time.DateTime)
+	return fmt.Sprintf("belongs to a different cluster than %s, which was restored from a backup at %s UTC; "+
+		"stop it, move its --data-dir aside, and start it again, so that it joins the restored cluster", addr, restored)
+}

@@ -1,0 +1,175 @@
+package coordinator
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"hash/crc64"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+)
+
+// Names that raft.FileSnapshotStore uses.
+const (
+	snapshotsFolder     = "snapshots"
+	snapshotDescription = "meta.json"
+	snapshotContent     = "state.bin"
+)
+
+const keptSnapshots = 2
+
+// snapshotName is the name of a snapshot's folder, with the numbers that it contains.
+type snapshotName struct {
+	text        string
+	term, index uint64
+}
+
+// parseSnapshotName returns false for other names, such as that of an unfinished snapshot.
+func parseSnapshotName(text string) (name snapshotName, isValid bool) {
+	const format = "%d-%d-%d"
+	var milliseconds int64
+	_, err := fmt.Sscanf(text, format, &name.term, &name.index, &milliseconds)
+	if err != nil || text != fmt.Sprintf(format, name.term, name.index, milliseconds) {
+		return snapshotName{}, false
+	}
+	name.text = text
+	return name, true
+}
+
+// compareSnapshots orders snapshots as Raft does, the oldest first.
+func compareSnapshots(a, b snapshotName) int {
+	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index), cmp.Compare(a.text, b.text))
+}
+
+// snapshotFolder describes a snapshot on disk.
+type snapshotFolder struct {
+	snapshotName
+	path   string
+	crc    uint32 // of its description
+	damage string // names a file, and what is wrong with it; empty: the snapshot is intact
+}
+
+// listSnapshots verifies the snapshots of a node's directory, and returns them, the newest first.
+// witnessed may be nil.
+func listSnapshots(dir string, witnessed *testimony) ([]*snapshotFolder, error) {
+	dir = filepath.Join(dir, snapshotsFolder)
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var folders []*snapshotFolder
+	for _, entry := range entries {
+		name, isValid := parseSnapshotName(entry.Name())
+		if !isValid {
+			continue
+		}
+		f := &snapshotFolder{snapshotName: name, path: filepath.Join(dir, name.text)}
+		if err := f.verify(witnessed); err != nil {
+			return nil, err
+		}
+		folders = append(folders, f)
+	}
+	slices.SortFunc(folders, func(a, b *snapshotFolder) int { return compareSnapshots(b.snapshotName, a.snapshotName) })
+	return folders, nil
+}
+
+// verify sets crc and damage.
+func (f *snapshotFolder) verify(witnessed *testimony) error {
+	descriptionPath := filepath.Join(f.path, snapshotDescription)
+	text, _, err := readSurvivingBytes(descriptionPath)
+	if err != nil {
+		return err
+	}
+	f.crc = crc32.Checksum(text, castagnoli)
+	var description struct {
+		raft.SnapshotMeta
+		CRC []byte
+	}
+	err = json.Unmarshal(text, &description)
+	matchesName := description.ID == f.text && description.Term == f.term && description.Index == f.index
+	contradictsWitness := witnessed != nil && witnessed.Snapshot == f.text && witnessed.SnapshotCRC != f.crc
+	if err != nil || !matchesName || contradictsWitness {
+		f.damage = descriptionPath + " is missing or damaged"
+		return nil
+	}
+	contentPath := filepath.Join(f.path, snapshotContent)
+	content, _, err := readSurvivingBytes(contentPath)
+	if err != nil {
+		return err
+	}
+	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	sum.Write(content)
+	if int64(len(content)) != description.Size || !bytes.Equal(sum.Sum(nil), description.CRC) {
+		f.damage = contentPath + " is missing or damaged"
+	}
+	return nil
+}
+
+// snapshotStore is Raft's store of snapshots. It records each new snapshot in the witness, because
+// a follower acknowledges the entries of a snapshot that the leader has sent.
+type snapshotStore struct {
+	*raft.FileSnapshotStore
+	dir     string // of the node
+	witness *witness
+}
+
+// List implements raft.SnapshotStore. It returns only the newest snapshot. Raft would otherwise
+// fall back to an older one without checking that the log has the entries in between.
+func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
+	all, err := s.FileSnapshotStore.List()
+	return all[:min(1, len(all))], err
+}
+
+// Create implements raft.SnapshotStore.
+func (s *snapshotStore) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport,
+) (raft.SnapshotSink, error) {
+	sink, err := s.FileSnapshotStore.Create(version, index, term, members, membersIndex, t)
+	if err != nil {
+		return nil, err
+	}
+	return &snapshotSink{SnapshotSink: sink, store: s}, nil
+}
+
+type snapshotSink struct {
+	raft.SnapshotSink
+	store    *snapshotStore
+	isClosed bool // Raft closes a sink again after Persist
+}
+
+// Close implements raft.SnapshotSink.
+func (s *snapshotSink) Close() error {
+	if s.isClosed {
+		return nil
+	}
+	s.isClosed = true
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	path := filepath.Join(s.store.dir, snapshotsFolder, s.ID())
+	if err := atomicfile.SyncDir(path); err != nil {
+		return err
+	}
+	s.store.witness.afterWrite()
+	description, err := os.ReadFile(filepath.Join(path, snapshotDescription))
+	if err != nil {
+		return err
+	}
+	own, _ := parseSnapshotName(s.ID())
+	return s.store.witness.recordProgress(func(t *testimony) {
+		// A snapshot from the leader may have overtaken this one.
+		if recorded, _ := parseSnapshotName(t.Snapshot); compareSnapshots(own, recorded) >= 0 {
+			t.Snapshot = own.text
+			t.SnapshotCRC = crc32.Checksum(description, castagnoli)
+		}
+	})
+}
