@@ -87,6 +87,7 @@ func (l *leadership) registerWorkers() error {
 // finishAttach records what a registered worker has reported, and answers the worker.
 func (l *leadership) finishAttach(a attaching) error {
 	id, now, h := a.sess.id, l.c.cfg.Now(), a.reg.Holding
+	isLost := h != nil && isLostGang(l.c.fsm.View(), id, findGang(a.reg))
 	if old := l.workers[id]; old.Incarnation != "" && old.Incarnation != a.reg.Incarnation {
 		l.exclusions.RecordRestart(now, id)
 		if old.Asked != "" && !old.Draining {
@@ -99,7 +100,7 @@ func (l *leadership) finishAttach(a attaching) error {
 		IdleLimit:    time.Duration(a.reg.ExitWhenIdleMs) * time.Millisecond,
 		ChoosesStart: a.reg.ChoosesStart, Knows09: a.reg.Knows09, KnowsGRPCRing: a.reg.KnowsRingGrpc,
 	}
-	if h != nil {
+	if h != nil && !isLost {
 		w.Holding = scheduledHolding(h, now)
 		if was := l.workers[id].Holding; was.Left && h.Left && was.Job == h.JobId && was.Generation == h.Generation {
 			w.Holding.LeftAt = was.LeftAt // the report is a repetition
@@ -113,6 +114,9 @@ func (l *leadership) finishAttach(a attaching) error {
 	a.sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Registered{Registered: &rpcpb.Registered{
 		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(), Stores: l.c.cfg.Stores, Dismisses: true,
 	}}})
+	if isLost {
+		return l.releaseLostMember(a.sess, h)
+	}
 	return l.recordDoubts(id, h)
 }
 

@@ -155,19 +155,6 @@ func wasCommitted(j *logpb.Job, step int64) bool {
 	})
 }
 
-// findSeekAfter returns Assign.seek_after.
-func findSeekAfter(j *logpb.Job) *int64 {
-	g := state.Current(j)
-	if g.Number == 1 || len(g.Holders) > 0 || j.Restored {
-		return nil
-	}
-	step := g.ResumeStep
-	for _, c := range j.Checkpoints { // also those that were refused
-		step = max(step, c.Step)
-	}
-	return &step
-}
-
 // commitManifest adds a complete checkpoint to the log, and tells the members.
 func (l *leadership) commitManifest(j *logpb.Job, m *rpcpb.ManifestWritten, final, pause bool) error {
 	g, cp := l.partsOf(j), m.Checkpoint
@@ -209,6 +196,7 @@ func (l *leadership) commitManifest(j *logpb.Job, m *rpcpb.ManifestWritten, fina
 		return l.noteOnce(j.Id, history.CheckpointNotCommitted(cp.Step, refused))
 	}
 	g.contradictions = 0
+	l.trackJob(j.Id).wasAhead = false
 	if fails {
 		return l.failJob(j.Id, m.Generation, history.FailedEvaluation(cp.Step, why))
 	}

@@ -178,6 +178,10 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 	w := l.workers[sess.id]
 	w.Heard = l.c.cfg.Now()
 	l.workers[sess.id] = w
+	if isLostReport(l.c.fsm.View(), sess.id, m) {
+		l.onLostReport(sess, m)
+		return nil
+	}
 	switch m := m.Message.(type) {
 	case *rpcpb.AttachRequest_Heartbeat:
 		return nil

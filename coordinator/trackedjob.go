@@ -14,6 +14,9 @@ type trackedJob struct {
 	// Until the cluster forgets the job:
 	progress *rpcpb.Progress // the newest report, which may be from an earlier generation
 
+	// Until the job commits a checkpoint:
+	wasAhead bool // a worker has come from a gang that the log has lost
+
 	// Until the job ends:
 	trained *stopwatch
 

@@ -53,6 +53,7 @@ type agent struct {
 	mu      sync.Mutex
 	replica *replica       // nil if the worker has no job
 	holding *rpcpb.Holding // what the leader is told, without Draining
+	gang    *rpcpb.Gang    // of holding
 }
 
 // Reasons of the control loop to end a generation.
@@ -168,6 +169,7 @@ func (a *agent) handleEvent(ctx context.Context, e client.Event) {
 		}
 		a.cfg.Log.Info("attached", "worker", a.cfg.ID, "term", e.Connected.Term)
 		a.cfg.Observer.Attached()
+		a.acceptTerm(e.Connected.Term)
 		if a.verdict != nil {
 			a.sendToLeader(a.verdict)
 		}
@@ -245,6 +247,16 @@ func (a *agent) releaseJob(jobID string) {
 	}
 }
 
+// acceptTerm lets a leader with a lower term replace the newest assignment. A majority confirms a
+// leader before it registers a worker, so this is no deposed leader: the coordinators' state has
+// gone back in time.
+func (a *agent) acceptTerm(term uint64) {
+	if a.newest != nil && term < a.newest.Term {
+		a.newest = proto.CloneOf(a.newest)
+		a.newest.Term = term
+	}
+}
+
 // acceptAssignment starts a generation, if the assignment is newer than the last one.
 func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 	if n := a.newest; n != nil && (as.Term < n.Term || as.Term == n.Term && as.Index <= n.Index) {
@@ -257,7 +269,7 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 		a.cfg.Log.Error("assignment refused: not a member", "job", as.JobId, "generation", as.Generation)
 		return
 	}
-	if g := a.runningJob(as.JobId); g != nil && g.assign.Generation == as.Generation {
+	if g := a.runningJob(as.JobId); g != nil && isSameGeneration(g.assign, as) {
 		a.newest = as // a new leader has repeated the assignment
 		return
 	}
@@ -271,7 +283,7 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 	if r := a.replicaOf(as.JobId); r != nil && slices.Contains(as.Discards, int32(rank)) {
 		r.DropState()
 	}
-	a.setHolding(&rpcpb.Holding{JobId: as.JobId, Generation: as.Generation, Step: int64(a.stateStep(as.JobId))})
+	a.enterGang(as, a.stateStep(as.JobId))
 	a.lines.step.Store(as.ResumeStep)
 	g := newGeneration(ctx, a, as, ringleader.Rank(rank))
 	a.lines.begin(as.JobId, as.Generation, g.runNumber(), g.spec.How, as.Clearance.GetLimited())
@@ -280,6 +292,13 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 		"rank", rank, "size", g.size, "step", as.ResumeStep)
 	a.cfg.Observer.Assigned(g.membership())
 	go func(ended chan<- outcome) { ended <- g.run() }(a.ended)
+}
+
+// isSameGeneration reports whether two assignments stem from one entry of one log. Leaders before
+// version 0.11 send no time.
+func isSameGeneration(a, b *rpcpb.Assign) bool {
+	isSameTime := a.CreatedMs == b.CreatedMs || a.CreatedMs == 0 || b.CreatedMs == 0
+	return a.JobId == b.JobId && a.Generation == b.Generation && a.Index == b.Index && isSameTime
 }
 
 // reportLeaving tells the leader how the running generation ended.
@@ -329,13 +348,15 @@ func (a *agent) runningJob(jobID string) *generation {
 // sendToLeader queues a message. Without a leader the message may be lost. The registration and the
 // saver repeat what the next leader needs.
 func (a *agent) sendToLeader(m *rpcpb.AttachRequest) {
-	if err := a.attachment.Send(m); err != nil {
+	_, gang := a.currentGang()
+	if err := a.attachment.Send(&rpcpb.AttachRequest{Message: m.Message, Gang: gang}); err != nil {
 		a.cfg.Log.Warn("message to the leader dropped", "error", err)
 	}
 }
 
 // registration introduces the worker to a leader, on every new stream.
 func (a *agent) registration() *rpcpb.Register {
+	holding, gang := a.currentGang()
 	return &rpcpb.Register{
 		WorkerId:       string(a.cfg.ID),
 		Incarnation:    a.incarnation,
@@ -355,20 +376,35 @@ func (a *agent) registration() *rpcpb.Register {
 		Programs:       !a.cfg.NoPrograms,
 		Limits:         a.describeLimits(),
 		Label:          a.cfg.Labels.Map(),
-		Holding:        a.currentHolding(),
+		Holding:        holding,
+		Gang:           gang,
 	}
 }
 
 // currentHolding returns what the leader is told about the worker's job; nil if there is none.
 func (a *agent) currentHolding() *rpcpb.Holding {
+	h, _ := a.currentGang()
+	return h
+}
+
+// currentGang returns currentHolding, and the gang that it is about.
+func (a *agent) currentGang() (*rpcpb.Holding, *rpcpb.Gang) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.holding == nil {
-		return nil
+		return nil, nil
 	}
 	h := proto.CloneOf(a.holding)
 	h.Draining = a.draining.Load()
-	return h
+	return h, a.gang
+}
+
+// enterGang makes the worker a member of a generation, with the state of a step.
+func (a *agent) enterGang(as *rpcpb.Assign, step ringleader.Step) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.holding = &rpcpb.Holding{JobId: as.JobId, Generation: as.Generation, Step: int64(step)}
+	a.gang = &rpcpb.Gang{JobId: as.JobId, Generation: as.Generation, Index: as.Index, CreatedMs: as.CreatedMs}
 }
 
 func (a *agent) setHolding(h *rpcpb.Holding) {

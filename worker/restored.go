@@ -39,9 +39,9 @@ func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
 	return fmt.Errorf("the store has a checkpoint of step %d, which the backup lacks", found[len(found)-1].Step)
 }
 
-// listOwnCheckpoints returns the job's complete checkpoints after a step, by increasing step. It
-// leaves out those that another run has written, which may have other bits and which the job must
-// not delete. Only a restored job takes those whose writer is unknown.
+// listOwnCheckpoints returns the complete checkpoints of the job's run after a step, by increasing
+// step. It leaves out those of other runs, which may have other bits and which the job must not
+// delete.
 func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.Store, after int64) (own []*rpcpb.CheckpointInfo, _ error) {
 	all, err := checkpoints.List(ctx, store, "")
 	all = slices.DeleteFunc(all, func(f checkpoints.Found) bool { return !f.Committed || int64(f.Step) <= after })
@@ -53,8 +53,13 @@ func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.S
 		return nil, err
 	}
 	for _, f := range slices.Backward(all) {
-		writers := lists.Writers(f.Dir, 0)
-		if path.Base(f.Dir) != f.Dir || f.Step > g.lastStep() || (writers != nil || !g.assign.Restored) && !slices.Contains(writers, g.assign.JobId) {
+		if path.Base(f.Dir) != f.Dir || f.Step > g.lastStep() {
+			continue
+		}
+		isOwn, err := g.mayAdopt(ctx, store, f, lists.Writers(f.Dir, 0))
+		if err != nil {
+			return nil, err
+		} else if !isOwn {
 			continue
 		}
 		m, sum, err := checkpoints.ReadManifest(ctx, store, f.Dir)
@@ -68,4 +73,29 @@ func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.S
 		}
 	}
 	return own, nil
+}
+
+// mayAdopt reports whether a checkpoint may become one of the job's. writers are the jobs that are
+// known to have written it. Only a restored job takes one that it has not written itself: a job
+// that the backup lacks may have continued the run, and deleted the checkpoints before.
+func (g *generation) mayAdopt(ctx context.Context, store checkpoints.Store, f checkpoints.Found, writers []string) (bool, error) {
+	isWriter := slices.Contains(writers, g.assign.JobId)
+	if !isWriter && !g.assign.Restored {
+		return false, nil
+	}
+	recorded, err := checkpoints.ReadOrigin(ctx, store, f.Dir)
+	if checkpoints.IsDamage(err) || errors.Is(err, checkpoints.ErrDenied) {
+		return isWriter, nil
+	} else if err != nil {
+		return false, err
+	}
+	own := g.origins.origin
+	isSameRun := slices.ContainsFunc(recorded.ListWriters(), own.IsSameRun)
+	switch {
+	case recorded == nil || own == nil: // an earlier version wrote it, or admitted the job
+		return isWriter || isSameRun && writers == nil, nil
+	case !isWriter && recorded.End != nil && f.Step < g.lastStep():
+		return false, nil // a different job's result, which retention would delete
+	}
+	return isSameRun, nil
 }

@@ -172,7 +172,7 @@ func (g *generation) dialMember(ctx context.Context, level allreduce.Level, to r
 func (g *generation) helloFrom(level allreduce.Level, rank ringleader.Rank) grpclink.Hello {
 	return grpclink.Hello{
 		Job: jobTag(g.assign.JobId), Generation: ringleader.Generation(g.assign.Generation), From: rank,
-		Clear: g.assign.RingClear, Level: level,
+		Clear: g.assign.RingClear, Level: level, CreatedMs: g.assign.CreatedMs,
 	}
 }
 

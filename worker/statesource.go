@@ -21,6 +21,9 @@ import (
 // may have come to the same step with another state.
 func (g *generation) obtainState(ctx context.Context) error {
 	r, step := g.replica, ringleader.Step(g.assign.ResumeStep)
+	if g.assign.SeekAfter != nil && g.reportRescued(ctx) {
+		return errFoundLater
+	}
 	if slices.Contains(g.assign.Holders, int32(g.rank)) && r.StateStep() == step {
 		return nil
 	}
@@ -32,9 +35,6 @@ func (g *generation) obtainState(ctx context.Context) error {
 		if err := g.seekLaterCheckpoints(ctx); err != nil {
 			return err
 		}
-	}
-	if g.assign.SeekAfter != nil && g.reportRescued(ctx) {
-		return errFoundLater
 	}
 	if g.assign.ResumeUrl != "" {
 		return g.loadCheckpoint(ctx)

@@ -30,6 +30,8 @@ const (
 	keyClear = "ringleader-clear"
 	// number of the allreduce.Level; absent for the ring of the gang
 	keyLevel = "ringleader-level"
+	// Hello.CreatedMs; absent if it is 0
+	keyCreated = "ringleader-created"
 
 	version = "3"
 )
@@ -44,6 +46,18 @@ type Hello struct {
 	Clear bool
 	// Level is the ring of the link. Earlier versions know only allreduce.GangRing.
 	Level allreduce.Level
+	// CreatedMs is when the generation was created. It tells two gangs apart that have got the same
+	// number from coordinators whose state has gone back in time. Earlier versions leave it 0,
+	// which matches any time.
+	CreatedMs int64
+}
+
+// isSameLink reports whether two ends name the same link.
+func (h Hello) isSameLink(other Hello) bool {
+	if h.CreatedMs == 0 || other.CreatedMs == 0 {
+		h.CreatedMs = other.CreatedMs
+	}
+	return h == other
 }
 
 func (h Hello) String() string {
@@ -59,6 +73,9 @@ func (h Hello) addMetadata(ctx context.Context) context.Context {
 	}
 	if h.Level != allreduce.GangRing {
 		ctx = metadata.AppendToOutgoingContext(ctx, keyLevel, strconv.Itoa(int(h.Level)))
+	}
+	if h.CreatedMs != 0 {
+		ctx = metadata.AppendToOutgoingContext(ctx, keyCreated, strconv.FormatInt(h.CreatedMs, 10))
 	}
 	return metadata.AppendToOutgoingContext(ctx,
 		keyVersion, version,
@@ -92,6 +109,9 @@ func parseHello(ctx context.Context) (h Hello, err error) {
 	level, err := strconv.ParseUint(cmp.Or(get(keyLevel), "0"), 10, 8)
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", keyLevel, err)
+	}
+	if h.CreatedMs, err = strconv.ParseInt(cmp.Or(get(keyCreated), "0"), 10, 64); err != nil {
+		return h, fmt.Errorf("%s: %w", keyCreated, err)
 	}
 	h.Level = allreduce.Level(level)
 	h.Generation, h.From, h.Clear = ringleader.Generation(g), ringleader.Rank(r), get(keyClear) == "yes"

@@ -108,14 +108,24 @@ func (s *Server) registerWaiter(h Hello) (chan *link, error) {
 	}
 	s.refuseOlderOffers(h)
 	c := make(chan *link, 1)
-	if o := s.offers[h]; o != nil {
-		delete(s.offers, h)
+	if offered, o := findLink(s.offers, h); o != nil {
+		delete(s.offers, offered)
 		c <- o.link
 		o.settled <- nil
 		return c, nil
 	}
 	s.waiting[h] = c
 	return c, nil
+}
+
+// findLink returns the entry of a map whose key names the same link as h, or zero values.
+func findLink[T any](links map[Hello]T, h Hello) (key Hello, value T) {
+	for k, v := range links {
+		if k.isSameLink(h) {
+			return k, v
+		}
+	}
+	return key, value
 }
 
 // cancelWaiter removes the channel of registerWaiter. It returns the link if it arrived in the
@@ -194,8 +204,8 @@ func (s *Server) addOffer(h Hello, o *offer) error {
 	if s.closed {
 		return status.Error(codes.Unavailable, "the worker is shutting down")
 	}
-	if c := s.waiting[h]; c != nil {
-		delete(s.waiting, h)
+	if awaited, c := findLink(s.waiting, h); c != nil {
+		delete(s.waiting, awaited)
 		c <- o.link
 		o.settled <- nil
 		return nil

@@ -104,6 +104,55 @@ func TestAcceptDropsOlder(t *testing.T) {
 	}
 }
 
+// TestGangsWithOneNumberDoNotMix offers links of a gang that the coordinators have lost to a member
+// of the gang that has its number now.
+func TestGangsWithOneNumberDoNotMix(t *testing.T) {
+	links := grpclink.NewServer()
+	links.MaxPending = 1
+	addr, _ := serve(t, links)
+	conn := connect(t, addr)
+	lost := []grpclink.Hello{hello(1, 0), hello(1, 1)}
+	for i := range lost {
+		lost[i].CreatedMs = 1000
+	}
+	// Once one offer is refused for lack of room, the other one is waiting.
+	first := dialAsync(t.Context(), conn, lost[0], nil)
+	second := dialAsync(t.Context(), conn, lost[1], nil)
+	pending := wantOneRefused(t, first, second, codes.ResourceExhausted)
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, present := range lost {
+		present.CreatedMs = 2000
+		if _, err := links.Accept(ended, present); err == nil {
+			t.Fatal("the link of the lost gang was accepted")
+		}
+	}
+	links.Close()
+	wantRefused(t, <-pending, codes.Unavailable)
+}
+
+// TestEarlierVersionsNameNoTime links a member of an earlier version with a present one.
+func TestEarlierVersionsNameNoTime(t *testing.T) {
+	links := grpclink.NewServer()
+	addr, _ := serve(t, links)
+	conn := connect(t, addr)
+	earlier := hello(1, 0)
+	present := earlier
+	present.CreatedMs = 2000
+	for _, ends := range [][2]grpclink.Hello{{earlier, present}, {present, earlier}, {present, present}} {
+		dialling := dialAsync(t.Context(), conn, ends[0], nil)
+		accepted, err := links.Accept(t.Context(), ends[1])
+		d := <-dialling
+		if err := errors.Join(err, d.err); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(accepted.Close(nil), d.link.Close(nil)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestOtherJobsKeepTheirLinks(t *testing.T) {
 	links := grpclink.NewServer()
 	addr, _ := serve(t, links)

@@ -157,6 +157,12 @@ func Found(step int64) Line {
 	return line
 }
 
+// LostGeneration says that a worker has come from a generation which the coordinators do not know.
+func LostGeneration(generation uint64) Line {
+	return Note(fmt.Sprintf("the coordinators' state has gone back in time, and lacks a generation %d in which workers have trained; "+
+		"the job goes on from its store", generation))
+}
+
 // Stored says that a gang has stored its state and ended. taker is the job that gets its workers,
 // or empty.
 func Stored(step int64, taker string) Line {
