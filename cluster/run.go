@@ -125,7 +125,7 @@ type run struct {
 
 	job       *rpcpb.JobInfo // newest description; nil: not submitted yet
 	submitted time.Time
-	lastEvent uint64 // number of the newest event of the job that was shown
+	events    progress.SeenEvents
 	shown     progress.State
 
 	dead     []*Process              // workers that have died, and were not restarted
@@ -295,11 +295,8 @@ func (r *run) handleMessage(ctx context.Context, m Message) error {
 
 // showJob shows the new events and the state of the job.
 func (r *run) showJob() {
-	for _, e := range r.job.Events {
-		if e.Number > r.lastEvent {
-			r.lastEvent = e.Number
-			r.showEvent(e)
-		}
+	for _, e := range r.events.SelectNew(r.job.Events) {
+		r.showEvent(e)
 	}
 	s := progress.DescribeJob(r.job)
 	s.Steps, s.ExampleNoun = cmp.Or(r.plan.Job.LastStep(), s.Steps), r.plan.Job.What.ExampleNoun()

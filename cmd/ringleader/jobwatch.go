@@ -120,14 +120,11 @@ func followProgress(
 ) (last *rpcpb.JobInfo, err error) {
 	show := newDisplay(cmd.ErrOrStderr())
 	defer show.Done()
-	var shown uint64
+	var seen progress.SeenEvents
 	err = cl.Watch(ctx, id, func(j *rpcpb.JobInfo) error {
 		last = j
-		for _, e := range j.Events {
-			if e.Number > shown {
-				shown = e.Number
-				show.Note(e.Text)
-			}
+		for _, e := range seen.SelectNew(j.Events) {
+			show.Note(e.Text)
 		}
 		s := progress.DescribeJob(j)
 		s.Step, s.Loss = ringleader.Step(api.CurrentStep(j)), j.GetProgress().GetLoss()
