@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 )
 
 // Options are the flags of `ringleader chaos`.
@@ -30,6 +32,8 @@ type Options struct {
 	// Torch has PyTorch, and trains a program with a table and a joint loss in the rounds 3, 6, 9
 	// and so on. It may be empty.
 	Torch string
+	// RingTransport is that flag of the coordinators; empty: auto.
+	RingTransport string
 }
 
 // Check completes the options, and returns an error for values that are not allowed. planOnly
@@ -37,6 +41,9 @@ type Options struct {
 func (o *Options) Check(planOnly bool) error {
 	if o.Faults < 1 || o.Round < -1 {
 		return fmt.Errorf("--faults %d, --round %d: allowed: at least 1 fault, rounds from 0", o.Faults, o.Round)
+	}
+	if err := ringtransport.Check(cmp.Or(o.RingTransport, ringtransport.Auto)); err != nil {
+		return err
 	}
 	switch o.Store {
 	case "":
@@ -66,6 +73,12 @@ func (o *Options) EachRound(f func(round int, s Schedule) error) error {
 			s.trainTowers(round)
 		}
 		s.Exact24 = round%9 == 1 || round%9 == 4 // never the round of a program
+		s.addDisasters(o.Seed, round)
+		if o.RingTransport == ringtransport.GRPC {
+			s.RingTransport = ringtransport.GRPC
+			s.Clear = false   // gRPC always encrypts
+			s.OnePass = false // that needs shared memory
+		}
 		return s
 	}
 	if o.Round >= 0 {
@@ -158,7 +171,7 @@ func (c *chaos) runFaults(
 	}
 	o := cluster.Options{
 		Job: c.subjectOf(s).job, Dir: dir, Coordinators: Coordinators, Workers: s.Workers, Joiners: countJoiners(faults),
-		RaftHeartbeat: raftHeartbeat, RingClear: s.Clear,
+		RaftHeartbeat: raftHeartbeat, RingClear: s.Clear, RingTransport: s.RingTransport,
 	}
 	o.Job.How.Verify.Every = s.VerifyEvery
 	if s.S3 {
@@ -233,14 +246,17 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 
 // explainRepetition prints what was wrong about a round, and the commands that repeat the round.
 func (c *chaos) explainRepetition(r *RoundReport) {
-	python := ""
+	flags := ""
 	if r.Towers {
-		python = " --torch " + c.options.Torch
+		flags = " --torch " + c.options.Torch
 	} else if r.Program {
-		python = " --python " + c.options.Python
+		flags = " --python " + c.options.Python
+	}
+	if r.RingTransport != "" {
+		flags += " --ring-transport " + r.RingTransport
 	}
 	fmt.Fprintf(c.log, "  %s\n  again: ringleader chaos --seed %d --round %d --store %s%s\n",
-		strings.Join(r.Wrong, "\n  "), c.options.Seed, r.Round, c.options.Store, python)
+		strings.Join(r.Wrong, "\n  "), c.options.Seed, r.Round, c.options.Store, flags)
 	if !r.S3 && !r.Clear && !r.Program && r.MachineSize == 0 {
 		fmt.Fprintf(c.log, "  or:    ringleader local --job %s --dir again %s\n", c.recommender.file, r.Flags())
 	}

@@ -22,6 +22,7 @@ type fault struct {
 	worker   int    // index, if the target is one worker; workers that join continue the count
 	step     ringleader.Step
 	duration time.Duration // of faults that last
+	isSaving bool          // see addSavings
 }
 
 // The targets of faults.
@@ -94,6 +95,14 @@ var forms = []form{
 	{inject.FlipTable, targetWorker, false, "a bit in the middle of its model, as in a table, is flipped"},
 }
 
+// disasterForms damage the coordinators' disks, or turn their state back. Schedule.addDisasters
+// draws them.
+var disasterForms = []form{
+	{kindDamage, targetLeader, false, "SIGKILL and a damaged file; its disk is emptied if it refuses"},
+	{kindRestore, targetCoordinators, false, "a backup from halfway to STEP is restored"},
+	{kindRewind, targetCoordinators, false, "their disks return to a snapshot from halfway to STEP"},
+}
+
 // serverForms need an S3 server that belongs to the run.
 var serverForms = []form{
 	{"refuse", targetServer, true, "it answers 503 and 500"},
@@ -125,14 +134,14 @@ func (f form) hasIndex() bool { return f.target == targetWorker && f.kind != "jo
 // listForms returns the syntax of all values of --fault.
 func listForms() string {
 	var all []string
-	for _, f := range forms {
+	for _, f := range slices.Concat(forms, disasterForms) {
 		all = append(all, f.String())
 	}
 	return strings.Join(all, ", ")
 }
 
 // Help describes all values of --fault, one on each line.
-func Help() string { return describeForms(forms) }
+func Help() string { return describeForms(slices.Concat(forms, disasterForms)) }
 
 // ServerHelp describes the faults of the S3 server of `ringleader chaos`.
 func ServerHelp() string { return describeForms(serverForms) }
@@ -170,7 +179,7 @@ func parseFault(spec string) (fault, error) {
 	var index string
 	var hasIndex bool
 	f.target, index, hasIndex = strings.Cut(f.target, ":")
-	all := slices.Concat(forms, serverForms)
+	all := slices.Concat(forms, disasterForms, serverForms)
 	i := slices.IndexFunc(all, func(form form) bool {
 		return form.kind == f.kind && form.target == f.target && form.hasIndex() == hasIndex
 	})

@@ -43,7 +43,8 @@ type injector struct {
 	restarts   []int
 	restarting bool
 
-	damaged map[string]bool // checkpoints that were damaged on purpose
+	damaged map[string]bool   // checkpoints that were damaged on purpose
+	saved   map[string]string // by fault: the backup, or the folder of copies, that it returns to
 }
 
 // injection is a fault that was injected, and whose cost is being measured.
@@ -57,8 +58,8 @@ type injection struct {
 }
 
 func newInjector(plan *cluster.Plan, faults []fault) *injector {
-	return &injector{plan: plan, pending: slices.Clone(faults), costs: []*cluster.FaultCost{},
-		waiting: map[*cluster.Process]cluster.Event{}, damaged: map[string]bool{}}
+	return &injector{plan: plan, pending: addSavings(faults, plan.Resumed.Step), costs: []*cluster.FaultCost{},
+		waiting: map[*cluster.Process]cluster.Event{}, damaged: map[string]bool{}, saved: map[string]string{}}
 }
 
 // WorkerFlags implements cluster.Hook: a worker that starts now waits at the steps of the pending
@@ -146,6 +147,12 @@ func (i *injector) injectDue(ctx context.Context, c *cluster.Cluster) error {
 	for i.joining == nil && len(i.pending) > 0 && i.pending[0].step <= i.step {
 		n := &injection{fault: i.pending[0], cost: &cluster.FaultCost{Fault: i.pending[0].spec}, at: time.Now()}
 		i.pending, i.release = i.pending[1:], append(i.release, n.step)
+		if n.isSaving {
+			if err := i.saveCoordinators(ctx, c, n.fault); err != nil {
+				return fmt.Errorf("--fault %q: save the coordinators' state: %w", n.spec, err)
+			}
+			continue
+		}
 		err := i.injectFault(ctx, c, n)
 		switch {
 		case err == nil:

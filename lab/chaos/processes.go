@@ -26,6 +26,9 @@ func (i *injector) injectFault(ctx context.Context, c *cluster.Cluster, n *injec
 	case targetWorkers:
 		return i.restartProcesses(c, slices.DeleteFunc(slices.Clone(c.Workers), isGone)...)
 	case targetCoordinators:
+		if n.kind == kindRestore || n.kind == kindRewind {
+			return i.turnBackCoordinators(ctx, c, n.fault)
+		}
 		return i.restartCoordinators(ctx, c)
 	case targetStore:
 		for _, w := range c.Workers {
@@ -87,6 +90,8 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 		return i.restartProcesses(c, target)
 	case "lose":
 		return i.loseDisk(ctx, c, target)
+	case kindDamage:
+		return i.damageDisk(ctx, c, target, f)
 	case "drain":
 		target.Drain()
 	case "pause":
@@ -203,31 +208,48 @@ func partitionCoordinator(c *cluster.Cluster, target *cluster.Process, duration 
 // loseDisk returns when the empty process is a voting member: until then the cluster cannot lose
 // another one.
 func (i *injector) loseDisk(ctx context.Context, c *cluster.Cluster, target *cluster.Process) error {
-	address := c.Addresses[slices.Index(c.Coordinators, target)]
-	voterID := func(info *rpcpb.ClusterResponse) string {
-		for _, n := range info.Coordinators {
-			if n.Address == address && n.Voter {
-				return n.Id
-			}
-		}
-		return ""
-	}
-	lost := ""
-	votes := func(info *rpcpb.ClusterResponse) bool { lost = voterID(info); return lost != "" }
-	if err := c.WaitUntil(ctx, "a leader", votes); err != nil {
+	lost, err := awaitVoter(ctx, c, target)
+	if err != nil {
 		return err
 	}
 	if err := target.Kill(); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(c.DataDir(target.Name)); err != nil {
+	return replaceDisk(ctx, c, target, lost)
+}
+
+// replaceDisk starts a coordinator that has ended with an empty directory. It returns when the
+// coordinator votes under a different id than the lost one.
+func replaceDisk(ctx context.Context, c *cluster.Cluster, ended *cluster.Process, lost string) error {
+	address := c.Addresses[slices.Index(c.Coordinators, ended)]
+	if err := os.RemoveAll(c.DataDir(ended.Name)); err != nil {
 		return err
 	}
-	if err := c.Replace(target); err != nil {
+	if err := c.Replace(ended); err != nil {
 		return err
 	}
 	return c.WaitUntil(ctx, "the coordinator without a disk is a new member", func(info *rpcpb.ClusterResponse) bool {
-		id := voterID(info)
+		id := findVoter(info, address)
 		return id != "" && id != lost && len(info.Coordinators) == len(c.Addresses)
 	})
+}
+
+// awaitVoter returns the id of a coordinator as soon as it has a vote.
+func awaitVoter(ctx context.Context, c *cluster.Cluster, p *cluster.Process) (id string, err error) {
+	address := c.Addresses[slices.Index(c.Coordinators, p)]
+	err = c.WaitUntil(ctx, p.Name+" votes", func(info *rpcpb.ClusterResponse) bool {
+		id = findVoter(info, address)
+		return id != ""
+	})
+	return id, err
+}
+
+// findVoter returns the id of the voter at an address, or an empty text.
+func findVoter(info *rpcpb.ClusterResponse, address string) string {
+	for _, n := range info.Coordinators {
+		if n.Address == address && n.Voter {
+			return n.Id
+		}
+	}
+	return ""
 }

@@ -76,6 +76,9 @@ func (r *RoundReport) String() string {
 	if r.S3 {
 		cluster += ", S3"
 	}
+	if r.RingTransport != "" {
+		cluster += ", over " + r.RingTransport
+	}
 	if r.Clear {
 		cluster += ", gradients in clear"
 	}

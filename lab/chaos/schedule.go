@@ -37,6 +37,22 @@ type Schedule struct {
 	OnePass bool `json:"one_pass,omitempty"`
 	// Exact24 says that the recommender sums with this reduction.
 	Exact24 bool `json:"exact24,omitempty"`
+	// RingTransport is that flag of the coordinators; empty: auto.
+	RingTransport string `json:"ring_transport,omitempty"`
+}
+
+// addDisasters turns every third fault into one of disasterForms, among the faults that leave the
+// number of workers and the later faults as they are.
+func (s *Schedule) addDisasters(seed uint64, round int) {
+	random := rand.New(rand.NewPCG(^seed, uint64(round)))
+	for i, spec := range s.Faults {
+		f, err := parseFault(spec)
+		isPassing := f.duration > 0 || f.target == targetLeader || f.target == targetCoordinators
+		if err == nil && isPassing && random.IntN(3) == 0 {
+			disaster := disasterForms[random.IntN(len(disasterForms))]
+			s.Faults[i] = fmt.Sprintf("%s:%s@%d", disaster.kind, disaster.target, f.step)
+		}
+	}
 }
 
 // trainProgram makes a program the job of the schedule. Faults of the recommender's loss and of a
@@ -78,6 +94,9 @@ func (s Schedule) Flags() string {
 	fmt.Fprintf(&b, "--coordinators %d --workers %d", Coordinators, s.Workers)
 	for _, f := range s.Faults {
 		b.WriteString(" --fault " + f)
+	}
+	if s.RingTransport != "" {
+		b.WriteString(" --ring-transport " + s.RingTransport)
 	}
 	if s.Exact24 {
 		b.WriteString(" --set " + withExact24)

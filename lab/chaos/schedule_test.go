@@ -28,11 +28,12 @@ func TestDrawSchedule(t *testing.T) {
 		if err := checkFaults(mustParse(t, s.Faults...), s.Workers, 0, jobSteps+towerSteps); err != nil {
 			t.Errorf("round %d with towers: %v", round, err)
 		}
+		s.addDisasters(3, round)
 		for _, f := range append(faults, mustParse(t, s.Faults...)...) {
 			seen[f.kind+":"+f.target] = true
 		}
 	}
-	for _, f := range slices.Concat(forms, serverForms) {
+	for _, f := range slices.Concat(forms, disasterForms, serverForms) {
 		if name := f.kind + ":" + f.target; !seen[name] && name != "kill:leader" {
 			t.Errorf("%s never occurs", name)
 		}
