@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 )
 
@@ -48,6 +49,37 @@ func (d *Disk) Cut(t *testing.T) string {
 		t.Fatalf("copy the image: %v: %s", err, out)
 	}
 	return mountImage(t, image, "errors=remount-ro")
+}
+
+// MakeReadOnly mounts the file system again without write access, as the kernel does after an
+// error of the disk.
+func (d *Disk) MakeReadOnly(t *testing.T) {
+	t.Helper()
+	if out, err := exec.Command("mount", "-o", "remount,ro", d.Dir).CombinedOutput(); err != nil {
+		t.Fatalf("mount read-only: %v: %s", err, out)
+	}
+}
+
+// Fill takes all free space, and returns a function that frees it.
+func (d *Disk) Fill(t *testing.T) (free func()) {
+	t.Helper()
+	f, err := os.Create(filepath.Join(d.Dir, "ballast"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var size int64
+	for part := int64(64 << 20); part > 0; part /= 2 {
+		for syscall.Fallocate(int(f.Fd()), 0, size, part) == nil {
+			size += part
+		}
+	}
+	return func() {
+		if err := os.Remove(f.Name()); err != nil {
+			t.Fatal(err)
+		}
+		syscall.Sync() // the space is free once the journal has the removal
+	}
 }
 
 // mountImage mounts an image until the test ends.
