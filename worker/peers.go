@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
@@ -34,7 +35,8 @@ func newPeers(who *identity.Identity, dial func(context.Context, string) (net.Co
 	return p
 }
 
-// dialForGRPC opens the socket of a gRPC connection, and keeps it for measureStreams.
+// dialForGRPC opens the socket of a gRPC connection, and keeps it for measureStreams and
+// close.
 func (p *peers) dialForGRPC(ctx context.Context, address string) (net.Conn, error) {
 	c, err := p.dialNear(ctx, address)
 	if err == nil {
@@ -92,9 +94,28 @@ func (p *peers) conn(address string) (*grpc.ClientConn, error) {
 func (p *peers) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// gRPC would wait 5 s for each socket that is full of frames for a hung or unreachable peer.
+	sockets := p.takeSockets()
+	cutOff := time.AfterFunc(farewellLimit, func() {
+		for _, socket := range sockets {
+			_ = socket.Close() // gRPC may have closed it already
+		}
+	})
+	defer cutOff.Stop()
 	for address, c := range p.conns {
 		_ = c.Close() // no call uses the connection any more
 		delete(p.conns, address)
 	}
+}
+
+// farewellLimit is how long close lets gRPC write what it has queued.
+const farewellLimit = 100 * time.Millisecond
+
+// takeSockets returns the sockets of the gRPC connections, and forgets them.
+func (p *peers) takeSockets() (sockets []net.Conn) {
+	for _, c := range p.sockets.Range {
+		sockets = append(sockets, c.(net.Conn))
+	}
 	p.sockets.Clear()
+	return sockets
 }

@@ -95,7 +95,7 @@ test_chart() {
   "$python/python" "$here/chart.py" "$helm" "$chart" "$out/earlier" "$out" "$("$here/keda.sh")"
   "$python/kubernetes-validate" --strict "$out"/*.yaml >/dev/null
   local wrong
-  for wrong in coordinator.replicas=2 image.tag=latest workers.gpu.replicas=1 cordinator.replicas=3 coordinator.stores=jobs workers.cpu.allowPrograms=yes \
+  for wrong in coordinator.replicas=2 image.tag=latest workers.gpu.replicas=1 cordinator.replicas=3 coordinator.stores=jobs coordinator.ringTransport=tcp workers.cpu.allowPrograms=yes \
     workers.cpu.podLabels.ringleader/pool=x workers.cpu.onDemand.max=2,{workers.cpu.onDemand.idle=0s,coordinator.http.enabled=false,'workers.cpu.devices={cpu,cpu}'}; do
     ! "$helm" template demo "$chart" --set "$wrong" >/dev/null 2>&1 || die "the chart accepts --set $wrong"
   done
