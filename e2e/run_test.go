@@ -254,3 +254,16 @@ func TestScriptWithGatheringDiffers(t *testing.T) {
 		}
 	}
 }
+
+// TestScriptWithGatheringWarnsTwice: the summary repeats that the job trains a different loss.
+func TestScriptWithGatheringWarnsTwice(t *testing.T) {
+	needAllScripts(t)
+	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
+	_, said, err := runProgram(t, append(r.flags, "testdata/gathering_script.py", "lightning")...)
+	noError(t, err)
+	start, summary, _ := strings.Cut(said, "state digest")
+	const warning = "gathering_script.py line 19, and the gradient depends on that"
+	if strings.Count(start, warning) != 1 || strings.Count(summary, warning) != 1 || strings.Contains(said, "asks torch.distributed") {
+		t.Errorf("expected %q once before the training and once after it, and no other note about the call:\n%s", warning, said)
+	}
+}

@@ -161,6 +161,10 @@ func (l loader) inspect(ctx context.Context, sampler *Sampler, d *Description) (
 		return nil, err
 	}
 	defer file.Close()
+	answer := struct {
+		*Description
+		Sites []site
+	}{Description: d}
 	began := time.Now()
 	for attempt := 1; ; attempt++ {
 		for i := range request.Shards {
@@ -170,14 +174,15 @@ func (l loader) inspect(ctx context.Context, sampler *Sampler, d *Description) (
 		if err != nil {
 			return nil, err
 		}
-		if err = callOnce(ctx, fork, request, d, o.openTimeout(), file); err == nil {
+		if err = callOnce(ctx, fork, request, &answer, o.openTimeout(), file); err == nil {
 			break
 		} else if attempt > 1 || !isRetryable(err) {
 			return nil, err
 		}
 	}
-	if d.inspection = time.Since(began); w.HasOwnOptimizer() {
-		return nil, nil
+	d.inspection = time.Since(began)
+	if w.HasOwnOptimizer() {
+		return nil, l.settleSites(ctx, answer.Sites, request.Shards, d)
 	}
 	return mapFile(file)
 }

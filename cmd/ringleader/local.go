@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/lab/chaos"
+	"github.com/ringleader-dev/ringleader/program"
 )
 
 // localFlags are the flags of local.
@@ -89,12 +90,21 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 	return cmd
 }
 
-// printSummary prints a report, without its notes if w has shown them with the run's progress.
+// printSummary prints a report. If w has shown the notes with the run's progress, it repeats only
+// those that say that the job trains a different loss than its script.
 func printSummary(w io.Writer, report cluster.Report, hasNotes bool) error {
-	if hasNotes {
-		report.Notes = nil
+	if !hasNotes {
+		return report.Print(w)
 	}
-	return report.Print(w)
+	notes := report.Notes
+	report.Notes = nil
+	err := report.Print(w)
+	for _, note := range notes {
+		if err == nil && program.ChangesLoss(note) {
+			_, err = fmt.Fprintf(w, "note          %s\n", note)
+		}
+	}
+	return err
 }
 
 // isOutputMerged tells whether standard output and standard error are one terminal, pipe or file.

@@ -278,6 +278,15 @@ type ForeseeRequest struct {
 	Step uint64 `json:"step"`
 }
 
+// MeasureRequest asks whether a trainer's gradient depends on its other processes. The fork must be
+// discarded afterwards.
+type MeasureRequest ShardRequest
+
+// SettleRequest tells the interpreter the sites about which its forks need not warn.
+type SettleRequest struct {
+	Stacks []string `json:"stacks"`
+}
+
 // BlankRequest replaces logged values by NaN in the state of a trainer, and removes attributes.
 type BlankRequest struct {
 	Names      []string `json:"names"`
@@ -308,6 +317,8 @@ func (RowsRequest) Op() string         { return "rows" }
 func (UpdateRequest) Op() string       { return "update" }
 func (HashRequest) Op() string         { return "hash" }
 func (ForeseeRequest) Op() string      { return "foresee" }
+func (MeasureRequest) Op() string      { return "measure" }
+func (SettleRequest) Op() string       { return "settle" }
 func (BlankRequest) Op() string        { return "blank" }
 func (HashTablesRequest) Op() string   { return "hash_tables" }
 func (HashStateRequest) Op() string    { return "hash_state" }

@@ -31,6 +31,7 @@ from ringleader_lane.core.tensorfile import OPTIMIZER, load_array
 from ringleader_lane.runtime.program import Program
 from ringleader_lane.server.lane import Lane
 from ringleader_lane.state.keeper import read_state
+from ringleader_lane.usercode.world import World
 
 PLAN = {
     **{"shards": 2, "size": 4, "seed": 1, "shuffle": "none", "drop_last": False, "nproc": 0},
@@ -122,7 +123,15 @@ class Job:
         request = {"shards": self.list_shards(0)[:2], "advise": not is_worker, "sample": 1}
         request |= {"batch": self.plan["size"], "imports": [], "bits": 0}
         with contextlib.closing(self.fork()) as lane, tempfile.TemporaryFile() as file:
-            return lane.call("inspect", request, file)
+            answer = lane.call("inspect", request, file)
+        sites = answer.get("sites", [])
+        if sites and not is_worker:
+            with contextlib.closing(self.fork()) as lane:
+                found = lane.call("measure", request["shards"][0])
+            left = [site["note"] for site in sites if site["stack"] not in found["measured"]]
+            answer["notes"] += [*found["notes"], *filter(None, left)]
+        World.settled.update(site["stack"] for site in sites)
+        return answer
 
     def start_keeper(self, *state: Any) -> Any:
         self.keeper = self.fork()

@@ -14,6 +14,7 @@ from ..data.batches import Batch
 from ..data.streams import Stream
 from ..runtime.program import Program
 from ..step.variables import read_past_caches
+from ..trainers.unrepeated import refuse_unrepeated
 from ..usercode.hidden import Survey, list_changes
 from .rounding import Lost, survey_vector
 from .ways import matches_usual_way, round_gradient
@@ -42,7 +43,8 @@ def check_gradients(
     variables = checksum_globals(program.module)
 
     def compute_plain(shard: ShardRequest, batch: Batch) -> ShardAnswer:
-        checked.results.append(program.add_gradient({**shard, "clear": True}, batch))
+        answer = program.add_gradient({**shard, "clear": True}, batch)
+        checked.results.append(program.drop_values(answer))
         return program.drop_logs(checked.results[-1])
 
     def hash_gradient() -> int:
@@ -74,6 +76,9 @@ def check_gradients(
     if not repeats:
         if not first["joint"]:
             blame_data(program, first)
+        if program.functions.has_trainer():
+            again = compute_plain(first, program.load_batch(first)), hash_gradient()
+            raise refuse_unrepeated(program.functions.owner, want, again)
         raise Refused(
             f"{function} gives another gradient when it is called again with the same examples; "
             "want a result that depends only on the arguments, and on the random numbers of torch, "

@@ -25,6 +25,7 @@ from ..state.keeper import read_state
 from ..usercode.imports import hash_package
 from ..usercode.ownership import Ownership
 from ..usercode.paths import describe_data_files, list_read
+from ..usercode.world import take_notes, take_sites
 from .gradients import Checked, check_encoder, check_gradients
 from .notes import list_notes
 from .sample import sample_data
@@ -100,6 +101,9 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         answer["hooks"] = adapter.mends.may_differ or adapter.mends.is_corrected
         if request["advise"]:
             answer["notes"] += probe_trainer(program, request["shards"][0])
+        answer["sites"] = take_sites(adapter.batches.processes) if shards else []
+        if request["advise"]:
+            answer["notes"] += take_notes(adapter.batches.processes)
         answer["path_matters"] = Ownership.path_matters
         answer["with_logs"], answer["outdated"] = checked.with_logs[:16], adapter.mends.outdated
     return answer

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import math
 
 import torch
 
-from ..core.errors import list_some
+from ..core.errors import Refused, list_some
 from ..core.fingerprint import checksum
 from ..core.messages import ShardRequest
 from ..core.patching import replace_attributes
@@ -15,21 +16,25 @@ from ..runtime.program import Program
 from ..torch.trial import lend_model
 from ..trainers.adapter import Adapter
 from ..trainers.attributes.audit import Audit
+from ..trainers.attributes.codec import explain_lost
 from ..trainers.attributes.owners import HOOKS, LAYER
 from ..trainers.attributes.placeholders import Placeholder, Unavailable
 from ..trainers.attributes.tracker import AttributeKey
 from ..trainers.attributes.values import holds_model
-from ..trainers.attributes.writes import apply_write
+from ..trainers.attributes.writes import apply_write, record_writes
 from ..trainers.hooks.merger import explain_stale
+from ..trainers.hooks.recorder import explain_time
 from ..trainers.hooks.records import read_writes
+from ..trainers.hooks.stateless import write_values
 from ..trainers.orders import EpochData
-from ..usercode.world import take_notes
+from ..trainers.unsupported import explain_kept_batches
 from .onebatch import list_differing
 from .trial import Trials
 
 # Powers of 2 change no rounding. The trainer's own scale lies between them, or a limit that only a
 # later step reaches does.
 LOW_SCALE, HIGH_SCALE = 2.0**-17, 2.0**10
+MAX_FORESEEN = 1 << 20  # steps among which probe_modes looks for a validation
 
 
 def probe_scaling(program: Program, shard: ShardRequest) -> list[str]:
@@ -107,6 +112,52 @@ def probe_drawing(program: Program, shard: ShardRequest) -> list[str]:
     return [f"trainer has random numbers in {' and in '.join(places)}; {text}"] * bool(places)
 
 
+def carry_writes(adapter: Adapter) -> list[AttributeKey]:
+    """Applies the writes of the last shard, as an update would. Returns their attributes."""
+    hooks = adapter.hooks
+    writes = read_writes(hooks.recorder.read_report())
+    for write in writes:
+        apply_write(hooks.tracker, write)
+    return [write.key for write in writes]
+
+
+def probe_keeping(program: Program, shard: ShardRequest) -> list[str]:
+    """Names a training step that trains on what an earlier one has kept, instead of its batch."""
+    adapter: Adapter = program.functions.owner
+    hooks = adapter.hooks
+    size = len(shard["indices"])
+    following = [(index + size) % len(adapter.data) for index in shard["indices"]]
+
+    def ignores_batch() -> bool:
+        """The count follows from the batch in any case, so the sum or the mean is equal."""
+        with lend_model(adapter.network):
+            own = program.compute_loss(shard)
+            other = program.compute_loss({**shard, "indices": following})
+        has_same_mean = math.isclose(
+            own.total * other.divisor, other.total * own.divisor, rel_tol=1e-6
+        )
+        return has_same_mean or math.isclose(own.total, other.total, rel_tol=1e-6)
+
+    names: list[str] = []
+    with probe_program(), replace_attributes(hooks.tracker, pending=set()):
+        if not hooks.state.is_full:
+            return []
+        compute_loss(program, shard)  # the last report may be that of a later step
+        if not read_writes(hooks.recorder.read_report()) or ignores_batch():
+            return []
+        with record_writes(hooks.tracker, set()):
+            written = carry_writes(adapter)
+            if ignores_batch():
+                names = list(dict.fromkeys(key.describe() for key in written))
+    if not names:
+        return []
+    text = f"trainer {explain_kept_batches(list_some(names))}"
+    # Earlier versions train such a step unless it also keeps a time, and their jobs must resume.
+    if hooks.recorder.timed:
+        raise Refused(text, "trainer")
+    return [text] if adapter.plan["shards"] > 1 else []
+
+
 def probe_carrying(program: Program, shard: ShardRequest) -> list[str]:
     """Names what a training step hands to the next one. It leaves those writes in this process."""
     adapter: Adapter = program.functions.owner
@@ -125,12 +176,69 @@ def probe_carrying(program: Program, shard: ShardRequest) -> list[str]:
     return []
 
 
+def probe_outputs(program: Program, shard: ShardRequest) -> list[str]:
+    """Names the outputs of a training step that its batch does not determine."""
+    hooks = program.functions.owner.hooks
+
+    def read_values() -> dict[str, str]:
+        report = hooks.recorder.read_report()
+        return dict(report.get("values", {}))
+
+    with probe_program():
+        if not read_values():
+            return []
+        compute_loss(program, shard)
+        first = read_values()
+        compute_loss(program, shard)
+        return [
+            f"trainer has a training step whose output {name} differs each time; if a hook uses "
+            "it, the result may depend on the machine"
+            for name, text in read_values().items()
+            if text != first.get(name)
+        ]
+    return []
+
+
+def probe_modes(program: Program, shard: ShardRequest) -> list[str]:
+    """Refuses a model whose train and eval keep a value that steps use, and that no shard can get.
+
+    The job would otherwise fail only after its first validation.
+    """
+    adapter: Adapter = program.functions.owner
+    tracker = adapter.hooks.tracker
+    # Lightning restores the modes after a validation without a call of train.
+    if adapter.keeps_modes or not adapter.hooks.state.is_full:
+        return []
+    if not any(map(adapter.validates_in, range(min(adapter.steps - 2, MAX_FORESEEN)))):
+        return []
+    refusal = None
+    with probe_program():
+        adapter.network.eval()
+        tracker.scan()
+        adapter.network.train()
+        with replace_attributes(tracker, pending=set()):
+            tracker.collect_changes()
+            lost = {key: tracker.read_value(key) for key in tracker.list_lost(tracker.pending)}
+        if not lost:
+            return []
+        write_values(tracker, {key: Placeholder(explain_lost(key.describe())) for key in lost})
+        try:
+            compute_loss(program, shard)
+        except Unavailable as error:
+            refusal = error
+        finally:
+            write_values(tracker, lost)
+    if refusal:
+        raise refusal
+    return []
+
+
 def probe_trainer(program: Program, shard: ShardRequest) -> list[str]:
     """Returns notes. It makes an update, so discard the process afterwards."""
-    probes = probe_drawing, probe_scaling, probe_counting, probe_carrying, probe_hooks
-    notes = [note for probe in probes for note in probe(program, shard)]
+    notes = [note for probe in PROBES for note in probe(program, shard)]
     adapter: Adapter = program.functions.owner
-    return notes + take_notes(adapter.batches.processes) + note_processes(adapter)
+    notes += map(explain_time, adapter.hooks.recorder.timed)
+    return notes + note_processes(adapter)
 
 
 def note_processes(adapter: Adapter) -> list[str]:
@@ -194,3 +302,10 @@ def hide_value(key: AttributeKey) -> Placeholder:
         f"{key.describe()}, which the training sets in each shard, and which stays there; want "
         "training_step to log or return it, or a buffer"
     )
+
+
+# The last two leave changes in the process.
+PROBES = (
+    *(probe_drawing, probe_scaling, probe_counting, probe_outputs, probe_modes),
+    *(probe_keeping, probe_carrying, probe_hooks),
+)

@@ -311,6 +311,13 @@ class DataFile(TypedDict):
     modified_ns: int
 
 
+class SiteNote(TypedDict):
+    """See site in gathering.go."""
+
+    stack: str
+    note: str
+
+
 class Description(TypedDict, total=False):
     """See Description in program.go."""
 
@@ -346,6 +353,7 @@ class Description(TypedDict, total=False):
     tables: list[str]
     monitors: list[str]
     notes: list[str]
+    sites: list[SiteNote]
     sample: str
     files: list[str]
     data_files: list[DataFile]

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import importlib.abc
 import importlib.machinery
-from collections.abc import Callable, Iterator, Sequence
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import ModuleType
 from typing import Any
 
@@ -24,6 +25,17 @@ def replace_attributes(owner: object, **values: object) -> Iterator[None]:
                 setattr(owner, name, before[name])
             else:
                 delattr(owner, name)
+
+
+def rebind_functions(replacements: Mapping[int, object]) -> None:
+    """Replaces functions, given by id, in all modules, also in those that import them by name."""
+    for module in list(sys.modules.values()):
+        if not issubclass(type(module), ModuleType):
+            continue
+        variables = object.__getattribute__(module, "__dict__")  # loads no lazy module
+        if not replacements.keys().isdisjoint(map(id, variables.values())):
+            found = {name: id(x) for name, x in variables.items() if id(x) in replacements}
+            variables.update({name: replacements[key] for name, key in found.items()})
 
 
 Patches = dict[str, Callable[[Any], None]]  # by the name of the module that each gets

@@ -34,3 +34,12 @@ class Foreseen(TypedDict):
 class BlankRequest(TypedDict):
     names: list[str] | None
     attributes: list[str] | None
+
+
+class Measured(TypedDict):
+    notes: list[str]
+    measured: list[str]  # the stacks of the sites that need no other note
+
+
+class SettleRequest(TypedDict):
+    stacks: list[str]

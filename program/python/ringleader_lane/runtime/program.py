@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from ..core.channel import map_memory
 from ..core.copies import offer_to_children
-from ..core.errors import MODULE, NotFinite, Refused, refuse_state
+from ..core.errors import MODULE, NotFinite, Refused, list_some, refuse_state
 from ..core.fingerprint import checksum
 from ..core.functions import Functions, Gathered, Loss, read_number
 from ..core.gpu import refuse_shortage
@@ -41,6 +41,7 @@ from ..data.listing import Listing
 from ..data.streams import NoExamples, Stream, bind_read
 from ..scripts.opening import open_trainer
 from ..step.variables import GlobalNumbers
+from ..trainers.unrepeated import describe_answer
 from ..usercode.modules import Modules, add_to_path
 from ..usercode.paths import seen_paths, watch_paths, written_paths
 from ..usercode.withheld import watch_environment
@@ -311,12 +312,37 @@ class Program:
         if request["doubts"] and not is_finite:
             raise NotFinite(f"{network.function} gives NaN or infinity", network.function)
         if repeated and request["want"] not in (None, result["checksum"]):
-            raise refuse_state(network.function)
+            raise self.refuse_repeat(result)
         return result
+
+    def refuse_repeat(self, answer: ShardAnswer) -> Refused:
+        """Explains an answer that differs from that of another process, which sent only a hash."""
+        if not self.functions.has_trainer():
+            return refuse_state(self.network.function)
+        kept = list(describe_answer(self.functions.owner, self.drop_logs(answer)))
+        values = f", or a different value in one of {list_some(kept)}" if kept else ""
+        return Refused(
+            f"trainer has a training step that gives another gradient in a new process{values}, so "
+            "the result would depend on the number of workers; expected no counter, queue or "
+            "generator of random numbers that the job cannot follow, and no figure of the machine",
+            "trainer",
+        )
+
+    def drop_values(self, answer: ShardAnswer) -> ShardAnswer:
+        """Leaves out ShardReport.values, which the hashes of version 0.10 do not cover."""
+        if not self.functions.has_trainer():
+            return answer
+        extra = json.loads(answer["extra"])
+        pairs = extra.get("trainer", {}).get("dict", [])
+        others = [pair for pair in pairs if pair[0] != "values"]
+        if len(others) == len(pairs):
+            return answer
+        return {**answer, "extra": json.dumps({**extra, "trainer": {"dict": others}})}
 
     def drop_logs(self, answer: ShardAnswer) -> ShardAnswer:
         """Returns the part of the last shard's answer that another process must repeat."""
         adapter = self.functions.owner
+        answer = self.drop_values(answer)
         if not self.functions.has_trainer() or not adapter.hooks.recorder.has_figures:
             return answer
         extra, codec = json.loads(answer["extra"]), adapter.hooks.state.make_codec()

@@ -44,7 +44,7 @@ from ..core.replaymessages import ExaminedExamples, ExamineExamplesRequest
 from ..core.seeds import seed_libraries
 from ..core.streammessages import Recounted, RecountRequest, Surveyed, SurveyRequest
 from ..core.tensorfile import write_file
-from ..core.trainermessages import BlankRequest, Foreseen, ForeseeRequest
+from ..core.trainermessages import BlankRequest, Foreseen, ForeseeRequest, Measured
 from ..data.recount import recount_part
 from ..data.streams import Stream
 from ..data.survey import survey_stream
@@ -89,6 +89,14 @@ class Lane(Offloading):
         expand_indices(*request["shards"])
         with skip_breakpoints():
             return inspect_program(self.program, request, first_values)
+
+    def measure(self, request: ShardRequest) -> Measured:
+        """Shifts what a trainer's other processes would send. Discard the process afterwards."""
+        from ..checks.gathering import measure_gathering  # it imports PyTorch
+
+        expand_indices(request)
+        with skip_breakpoints():
+            return measure_gathering(self.program, request)
 
     def constants(self, request: ConstantsRequest, file: int) -> Empty:
         """Writes the first values of some tensors that are not trained."""

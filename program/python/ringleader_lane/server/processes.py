@@ -40,7 +40,7 @@ from ..core.messages import (
 )
 from ..core.replaymessages import DivertWritesRequest
 from ..core.streammessages import Choice, Chosen, FindRequest, Found, Listed, ListRequest
-from ..core.trainermessages import ReferenceRequest
+from ..core.trainermessages import ReferenceRequest, SettleRequest
 from ..data.streamparts import find_parts
 from ..data.streams import Stream
 from ..runtime.program import Program
@@ -48,6 +48,7 @@ from ..scripts.opening import hash_examples
 from ..usercode.blame import describe_error
 from ..usercode.bytecode import Compilations
 from ..usercode.modules import add_to_path
+from ..usercode.world import World
 
 Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
 
@@ -136,6 +137,10 @@ class Opener:
         stream.choose_parts(request)
         sizes = "" if request["digest"] else stream.parts.list_sizes()
         return {"digest": stream.parts.digest, "sizes": sizes}
+
+    def settle(self, request: SettleRequest) -> Empty:
+        World.settled.update(request["stacks"])
+        return {}
 
     def forget(self, _: Empty) -> Empty:
         self.program.network.forget_parameters()

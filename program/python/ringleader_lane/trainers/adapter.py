@@ -25,7 +25,7 @@ from ..torch.private import start_worker
 from ..torch.tensors import widen_weights
 from ..usercode.clocks import Clocks
 from ..usercode.ownership import Ownership, settle_ownership
-from ..usercode.world import patch_libraries, take_notes
+from ..usercode.world import patch_libraries, take_setup_notes
 from .attributes.draws import find_drawers
 from .attributes.object_names import Views
 from .attributes.owners import DATA, GENERATORS, GLOBALS, HOOKS, LAYER
@@ -207,11 +207,16 @@ class Adapter(abc.ABC):
         batch, modes = self.read_batch(step), [(x, x.training) for x in self.network.modules()]
         if (device := self.find_device()).type != "cpu":
             batch = move_batch(batch, device)
+        # Without a full state, the caller wants to see which attributes a step writes.
+        hold_modes = (
+            self.hooks.tracker.hold_modes if self.hooks.state.is_full else contextlib.nullcontext
+        )
         with (
             keep_generators(),
             self.hold_progress(),
             lend_model(self.network),
             replace_attributes(self.functions, step=step, shard=0),
+            hold_modes(),
             self.hooks.tracker.watch_reads() as reads,
             torch.enable_grad(),
         ):
@@ -295,7 +300,8 @@ class Adapter(abc.ABC):
         with defer_gpu(), skip_compiler(), collect(), self.clocks.mark_readings():
             self.begin_training()
         unsupported.refuse()
-        unsupported.notes += note_untested(of_trainers=True) + take_notes(self.batches.processes)
+        unsupported.notes += note_untested(of_trainers=True)
+        unsupported.notes += take_setup_notes(self.batches.processes)
         unsupported.notes += self.companions.list_notes(self.loader.collate_fn)
         if is_full := self.hooks.state.is_full:
             self.has_first_parts = self.mends.may_differ = True
@@ -355,7 +361,9 @@ class Adapter(abc.ABC):
     def loss(self, model: torch.nn.Module, batch: tuple[int, object], step: int) -> dict[str, Any]:
         self.set_step(step)
         self.views.follow_model()
-        with self.hooks.recorder.watch_shard(batch[0]) as report:
+        # Without a full state, no attribute leaves the shard.
+        mark = self.clocks.mark_readings if self.hooks.state.is_full else contextlib.nullcontext
+        with self.hooks.recorder.watch_shard(batch[0]) as report, mark():
             mean, count, weight, logged = self.compute_loss(batch[1], report)
         if count is None:
             count = 1 if isinstance(self.data, BatchData) else batch[0]

@@ -146,6 +146,13 @@ class Unsupported:
         return period == (self.steps_per_epoch if every == EACH_EPOCH else every)
 
 
+def explain_kept_batches(attributes: str) -> str:
+    return (
+        f"keeps batches between its training steps, through {attributes}, and the shards of a job "
+        "cannot hand a batch to each other; expected a step that trains only on its own batch"
+    )
+
+
 def list_overridden(value: object, base: type) -> Iterator[str]:
     """Yields the methods of a base class that a subclass or the object itself has replaced."""
     for name in dir(base):

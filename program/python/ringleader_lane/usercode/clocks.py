@@ -7,6 +7,7 @@ import functools
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
+from typing import Any
 
 from .ownership import find_origin, read_variables
 
@@ -43,6 +44,13 @@ for operator in ("neg", "abs", "round", *OPERATORS, *(f"r{name}" for name in OPE
     setattr(WholeReading, f"__{operator}__", pass_on_mark(int, f"__{operator}__"))
 
 
+def unmark_reading(value: Any) -> Any:
+    """Returns the plain number of a Reading, and any other value as it is."""
+    if type(value) is WholeReading:
+        return int(value)
+    return float(value) if type(value) is Reading else value
+
+
 def read_clock(name: str) -> float:
     return (Reading if name in SECONDS else WholeReading)(PLAIN[name]())
 
@@ -56,6 +64,7 @@ class Clocks:
     def __init__(self) -> None:
         self.places: list[tuple[dict[str, object], str, str]] = []  # globals, a key, and a clock
         self.imported = 0  # len(sys.modules) at the last search
+        self.is_marking = False
 
     def find_places(self) -> None:
         names = {id(clock): name for name, clock in (*PLAIN.items(), *MARKING.items())}
@@ -70,12 +79,17 @@ class Clocks:
 
     @contextlib.contextmanager
     def mark_readings(self) -> Iterator[None]:
+        if self.is_marking:  # an update may compute a loss
+            yield
+            return
         if self.imported != len(sys.modules):
             self.find_places()
         self.swap_clocks(PLAIN, MARKING)
+        self.is_marking = True
         try:
             yield
         finally:
+            self.is_marking = False
             self.swap_clocks(MARKING, PLAIN)
 
     def swap_clocks(self, old: Mapping[str, object], new: Mapping[str, object]) -> None:

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import hashlib
 import os
 import sys
+import traceback
 from collections.abc import Iterable
 from types import FunctionType, MethodType, ModuleType
 from typing import Any, ClassVar, NamedTuple, cast
@@ -33,6 +35,8 @@ SUPPLIERS = (
 )
 # These modules only pass on the question of their caller.
 RELAYS = "os", "collections.abc", "torch.distributed.distributed_c10d"
+# These packages carry out the collectives that other code calls.
+CARRIERS = "torch", "accelerate"
 # These watch the reads of attributes, and so stand between a property and its reader.
 WATCHERS = f"{PACKAGE}.trainers.attributes.tracker", f"{PACKAGE}.trainers.hooks.foreign"
 
@@ -139,12 +143,49 @@ def find_origin(module: object) -> Origin:
     return Origin(package, path if isinstance(path, str) else "")
 
 
+class SourceLine(NamedTuple):
+    origin: Origin
+    number: int
+
+    def describe(self) -> str:
+        return f"{self.origin.describe()} line {self.number}"
+
+
+class Site(NamedTuple):
+    """A call that asks for a trainer's other processes."""
+
+    line: SourceLine  # the innermost one that does more than pass the question on
+    stack: str  # a hash of that line and its callers, which is the same on all machines
+
+
 def find_caller(depth: int = 1) -> Origin:
     """Returns the code that has called the present function, also through RELAYS and WATCHERS."""
+    return find_calling_line(depth + 1).origin
+
+
+def find_calling_line(depth: int = 1) -> SourceLine:
+    """Is find_caller with the number of the line."""
     frame, is_watched = sys._getframe(1 + depth), False
     while (module := str(frame.f_globals.get("__name__"))) in RELAYS + WATCHERS and frame.f_back:
         frame, is_watched = frame.f_back, is_watched or module in WATCHERS
-    return Origin(module.partition(".")[0], frame.f_code.co_filename, is_watched)
+    origin = Origin(module.partition(".")[0], frame.f_code.co_filename, is_watched)
+    return SourceLine(origin, frame.f_lineno)
+
+
+def find_site() -> Site:
+    """Leaves out the frames of Python, Ringleader and CARRIERS, which differ between processes."""
+    lines: list[SourceLine] = []
+    count = 0  # of the lines below the outermost frame of Ringleader
+    for frame, number in traceback.walk_stack(sys._getframe(1)):
+        package = str(frame.f_globals.get("__name__")).partition(".")[0]
+        origin = Origin(package, frame.f_code.co_filename)
+        if package == PACKAGE:
+            count = len(lines)
+        elif package not in CARRIERS and not is_platform_file(origin.path):
+            lines.append(SourceLine(origin, number))
+    text = " ".join(line.describe() for line in lines[:count])
+    stack = hashlib.sha256(text.encode(errors="replace")).hexdigest()[:16]
+    return Site(lines[0] if lines else SourceLine(Origin(PACKAGE, ""), 0), stack)
 
 
 def list_modules(value: object) -> list[object]:

@@ -12,12 +12,22 @@ import itertools
 import os
 import sys
 from collections.abc import Callable, Iterator
-from types import FrameType
+from types import FrameType, ModuleType
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ..core.libraries import LIGHTNING
-from ..core.patching import replace_attributes
-from .ownership import RELAYS, SUPPLIERS, find_caller
+from ..core.messages import SiteNote
+from ..core.patching import rebind_functions, replace_attributes
+from .ownership import (
+    RELAYS,
+    SUPPLIERS,
+    SourceLine,
+    find_caller,
+    find_calling_line,
+    find_site,
+    is_installed,
+)
+from .shown import is_only_shown
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -37,7 +47,6 @@ RANKS = (
 )
 RANK_NAMES = ("global_rank", "local_rank", "process_index", "local_process_index")
 SIZES = ("world_size", "num_processes")
-RANK = "its rank"
 UTILITIES = "transformers.trainer_utils"
 # Attributes of DDP's strategy. A script may try them with getattr, and fall back on one process.
 OF_STRATEGY = (*SIZES, "parallel_devices", "distributed_sampler_kwargs")
@@ -55,13 +64,20 @@ SINGLE = (
     ),
 )
 VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
+RANK_VARIABLES = ("RANK", "LOCAL_RANK")
+# Accelerate's collectives, which the methods of an Accelerator call too.
+OPERATIONS = "accelerate.utils.operations"
+COLLECTIVES = ("gather", "gather_object", "reduce", "broadcast", "broadcast_object_list")
 
 
 class World:
     size: ClassVar[int] = 0  # 0: the user's code gets what the library says
     has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
     asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
-    gatherers: ClassVar[set[str]] = set()  # the files that have asked for other processes
+    ranks: ClassVar[set[str]] = set()  # the lines that have read the rank
+    # The calls that have asked for other processes, by stack: a file to name, or "" for none.
+    sites: ClassVar[dict[str, str]] = {}
+    settled: ClassVar[set[str]] = set()  # the stacks that the preflight measures or names
     notes: ClassVar[list[str]] = []  # about a script's call
     told: ClassVar[set[str]] = set()
 
@@ -94,23 +110,72 @@ def forward_attribute(name: str) -> property:
 
 @functools.cache
 def watch_calls(kind: type, name: str, what: str = "") -> None:
-    """Records who uses a method or a property. Without what, that reaches other processes."""
+    """Records who uses a method or a property. Without what, that gives the rank."""
     found = inspect.getattr_static(kind, name, None) or forward_attribute(name)
     plain: Any = getattr(found, "fget", found)
     is_compiling = find_compile_test()
 
     @functools.wraps(plain)
     def call(*arguments: object, **keywords: object) -> object:
-        if not is_compiling() and not (caller := find_caller()).is_library():
+        if not is_compiling() and not (line := find_calling_line()).origin.is_library():
             # Sentence Transformers, for example, reads the mode for every script.
-            is_right = name == "parallel_mode" and caller.package in SUPPLIERS
+            is_right = name == "parallel_mode" and line.origin.package in SUPPLIERS
             with contextlib.suppress(AttributeError):
                 is_right |= name in SIZES and World.size in (0, plain(*arguments))
             if not is_right:
-                (World.asked if what else World.gatherers).add(what or caller.describe())
+                record_read(line, "len" if name == "__len__" else name, what)
         return plain(*arguments, **keywords)
 
     setattr(kind, name, found.getter(call) if isinstance(found, property) else call)
+
+
+def record_read(line: SourceLine, name: str, what: str) -> None:
+    """name is the one in the source, and what the one for the user. Without what, it is a rank."""
+    if is_only_shown(line, name):
+        return
+    if what:
+        World.asked.add(what)
+    else:
+        World.ranks.add(line.describe())
+
+
+@functools.cache
+def watch_group(kind: type) -> None:
+    """Records who uses the default process group, as is_initialized and each collective do."""
+    found = inspect.getattr_static(kind, "default_pg")
+    is_compiling = find_compile_test()
+
+    def read(owner: object) -> object:
+        if not is_compiling():
+            line = find_calling_line()
+            is_named = not line.origin.is_library() and not is_only_shown(line, "is_initialized")
+            if is_named or World.size > 1:
+                World.sites[find_site().stack] = line.origin.describe() if is_named else ""
+        return found.fget(owner)
+
+    setattr(kind, "default_pg", found.getter(read))  # noqa: B010
+
+
+@functools.cache
+def watch_collectives(module: ModuleType) -> None:
+    """Records who calls Accelerate's collectives. They return the value of a single process."""
+    is_compiling = find_compile_test()
+
+    def watch(plain: Callable[..., object], name: str) -> object:
+        @functools.wraps(plain)
+        def call(*arguments: object, **keywords: object) -> object:
+            if not is_compiling():
+                site = find_site()
+                origin = site.line.origin
+                # Outside of a step, all processes of a job have the first one's value anyway.
+                is_named = not origin.is_library() and not name.startswith("broadcast")
+                World.sites[site.stack] = origin.describe() if is_named else ""
+            return plain(*arguments, **keywords)
+
+        return call
+
+    functions = {name: getattr(module, name) for name in COLLECTIVES}
+    rebind_functions({id(plain): watch(plain, name) for name, plain in functions.items()})
 
 
 def patch_libraries(_: object = None) -> None:
@@ -121,7 +186,7 @@ def patch_libraries(_: object = None) -> None:
     for (module, kind), name in itertools.product(RANKS, RANK_NAMES):
         found = getattr(sys.modules.get(module), "__dict__", {}).get(kind)
         if isinstance(getattr(found, name, None), property):
-            watch_calls(found, name, RANK)
+            watch_calls(found, name)
     for module, kind, name in SINGLE:
         found = getattr(sys.modules.get(module), "__dict__", {}).get(kind)
         found = found if kind else sys.modules.get(module)
@@ -131,15 +196,14 @@ def patch_libraries(_: object = None) -> None:
     if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
         loader = sys.modules["accelerate.data_loader"].DataLoaderShard
         watch_calls(loader, "__len__", "the length of a Trainer's DataLoader")
-        for name in "gather", "gather_for_metrics", "reduce":
-            watch_calls(sys.modules["accelerate.accelerator"].Accelerator, name)
+        watch_collectives(sys.modules[OPERATIONS])
     if groups := getattr(sys.modules.get("torch.distributed.distributed_c10d"), "_World", None):
-        watch_calls(groups, "default_pg")  # is behind is_initialized, and each collective
+        watch_group(groups)
 
 
 def hide_world() -> contextlib.AbstractContextManager[None]:
     """Surrounds a validation, which is one process with all data."""
-    return replace_attributes(World, size=0, gatherers=set())
+    return replace_attributes(World, size=0, sites={})
 
 
 def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractContextManager[None]:
@@ -167,7 +231,12 @@ def watch_variables() -> None:
 
     def read(environment: Any, name: str) -> object:
         if name in VARIABLES and not is_compiling() and not find_caller().is_library():
-            World.asked.add(f"the variable {name}")
+            record_read(find_calling_line(), name, f"the variable {name}")
+        elif name in RANK_VARIABLES and not is_compiling():
+            # Installed packages read these to choose a device, or to find out who logs.
+            line = find_calling_line()
+            if not line.origin.is_library() and not is_installed(line.origin.path):
+                record_read(line, name, "")
         elif name == "PATH" and not is_compiling() and not find_caller().is_library():
             World.asked.update(f"the variable {n}" for n in list_copied(sys._getframe(1)))
         return plain(environment, name)
@@ -175,22 +244,47 @@ def watch_variables() -> None:
     kind.__getitem__ = read
 
 
+def explain_site(file: str, processes: int) -> str:
+    return (
+        f"trainer asks torch.distributed in {file}, and finds one process, not {processes}; a loss "
+        "that gathers negatives sees only its own batch; for that, want a program with joint_loss"
+    )
+
+
+def take_setup_notes(processes: int) -> list[str]:
+    """Is take_notes at the end of the loading. The preflight can measure only a step's sites."""
+    # While PEFT builds its layers, it asks only to share them for tensor parallelism.
+    World.sites = {s: file for s, file in World.sites.items() if not file.startswith("peft/")}
+    notes = take_notes(processes)
+    World.sites = {}
+    return notes
+
+
+def take_sites(processes: int) -> list[SiteNote]:
+    """Hands the sites so far to the preflight, so that take_notes leaves them out."""
+    sites: list[SiteNote] = []
+    for stack, file in World.sites.items() if processes > 1 else ():
+        note = explain_site(file, processes) if file else ""
+        sites.append({"stack": stack, "note": "" if note in World.told else note})
+    World.settled.update(World.sites)
+    return sites
+
+
 def take_notes(processes: int) -> list[str]:
     """Returns those that this process has not told yet."""
     notes = [
         f"trainer reads {what}, which is that of one process, and not of {processes}; want "
         "TrainingArguments.world_size, or Lightning's trainer.world_size"
-        for what in sorted(World.asked - {RANK})
-    ] + [
-        f"trainer asks torch.distributed in {file}, and finds one process, not {processes}; a loss "
-        "that gathers negatives sees only its own batch; for that, want a program with joint_loss"
-        for file in sorted(World.gatherers)
+        for what in sorted(World.asked)
     ]
-    if RANK in World.asked:
-        notes.append(
-            f"trainer reads its rank, which is 0 for all {processes} processes; a seed, a loss or a "
-            "choice of data that depends on it differs from torchrun's, unlike a DistributedSampler"
-        )
+    files = {file for stack, file in World.sites.items() if file and stack not in World.settled}
+    notes += [explain_site(file, processes) for file in sorted(files)]
+    notes += [
+        f"trainer reads its rank in {line}, and that is 0 for all {processes} processes; a seed, a "
+        "loss or a choice of data that depends on it differs from torchrun's, unlike a "
+        "DistributedSampler"
+        for line in sorted(World.ranks)
+    ]
     new = [text for text in World.notes + notes * (processes > 1) if text not in World.told]
     World.told.update(new)
     return new
@@ -200,6 +294,6 @@ def take_notes(processes: int) -> list[str]:
 def tell_questions(functions: Functions) -> Iterator[None]:
     """Surrounds shards. The preflight misses a question that first comes after a warm-up."""
     yield
-    if World.asked or World.gatherers:
+    if World.asked or World.ranks or World.sites:
         for text in take_notes(World.size):
             functions.tell_note(text)

@@ -19,6 +19,7 @@ from ...state.trees import decode_tree, encode_tree
 from ...torch.settings import get_inline, put_inline
 from ...usercode.clocks import READINGS, Reading
 from ...usercode.ownership import is_users_class
+from .constants import CONSTANT, read_constant, spell_constant
 from .folder import hide_folder, show_folder
 from .object_names import MARKS, find_object, name_memory, name_object
 from .owners import is_resource
@@ -87,6 +88,8 @@ def simplify_object(value: Any, known: Collection[int], for_shards: bool) -> obj
     kind = type(value)
     if kind in READINGS:
         return CLOCK
+    if text := spell_constant(value):
+        return text
     if kind is pathlib.PosixPath:
         return {PATH: hide_folder(str(value))}
     if isinstance(value, tuple) and hasattr(kind, "_fields") and (name := name_object(kind)):
@@ -169,6 +172,8 @@ def revive_value(value: Any, old: object, name: str) -> Any:
 def revive_text(text: str, old: object, name: str) -> object:
     if text == OWN:
         return old if is_resource(old) else LostResource(explain_lost(name))
+    if text.startswith(CONSTANT):
+        return MARKED[LOST](name) if (found := read_constant(text)) is None else found
     if text.startswith(MARKS):
         return MARKED[LOST](name) if (found := find_object(text)) is None else found
     return MARKED[text](name) if text in MARKED else show_folder(text)

@@ -7,6 +7,7 @@ process has it from the opening.
 from __future__ import annotations
 
 import contextlib
+import enum
 import functools
 import math
 from collections.abc import Collection, Iterable, Iterator
@@ -17,8 +18,9 @@ import torch
 
 from ...core.tensorfile import OPTIMIZER
 from .codec import LOST, PRIVATE, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
+from .constants import spell_constant
 from .metrics import forget_result, is_metric
-from .object_names import add_name, list_tensors_in, locate_tensors
+from .object_names import add_name, list_tensors_in, locate_tensors, name_object
 from .owners import DATA, GENERATORS, GLOBALS, HOOKS, LAYER, Owner
 from .values import ARRAYS, MAX_SENT, MISSING, SCALARS, describe_value, has_state
 
@@ -155,17 +157,35 @@ class Tracker:
     def forget_caches(self, keeps_lists: bool) -> None:
         """Follows batches. A generator, or a layer with only new single numbers, has no cache.
 
-        keeps_lists: nor is a global list one.
+        keeps_lists: nor is a global list one, or a mode: see holds_mode.
         """
         changed = self.scan(LAYER, DATA, GLOBALS)
         caching = {key.owner for key in changed if type(self.read_value(key)) not in SCALARS}
         lasting = self.list_owners(LAYER).keys() - caching
         lasting |= {name for name in self.foreign if type(self.owners[name].value) in GENERATORS}
         self.pending |= {key for key in changed if key.owner in lasting}
+        if keeps_lists:
+            self.pending |= {key for key in changed if self.holds_mode(key)}
         variables = self.list_owners(GLOBALS).keys() - self.foreign if keeps_lists else ()
         self.pending |= {
             k for k in changed if k.owner in variables and type(self.read_value(k)) is list
         }
+
+    def holds_mode(self, key: AttributeKey) -> bool:
+        """Tells whether a layer has a library's enum there, which train and eval may switch."""
+        value = self.read_value(key)
+        if self.owners[key.owner].kind != LAYER or not issubclass(type(value), enum.Enum):
+            return False
+        return not name_object(value) and bool(spell_constant(value))
+
+    @contextlib.contextmanager
+    def hold_modes(self) -> Iterator[None]:
+        """Surrounds a training step that only some processes make. It may call train."""
+        keys = filter(self.holds_mode, self.kept | self.pending)
+        modes = {key: self.read_value(key) for key in keys}
+        yield
+        for key, mode in modes.items():
+            self.write_value(key, mode)
 
     def keep_changes(self) -> None:
         self.kept |= self.pending

@@ -17,6 +17,7 @@ import torch
 from ...core.fingerprint import checksum
 from ...usercode.clocks import MARKING, PLAIN, READINGS
 from ...usercode.hidden import describe_array
+from .constants import spell_constant
 from .placeholders import is_placeholder
 
 SCALARS = (type(None), bool, int, float, str, bytes)
@@ -79,7 +80,7 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> object
         return describe_parts(value, known, depth + 1)
     if has_state(value):
         return id(value), describe_value(read_own_state(value, known), known, depth + 1)
-    return (id(value), value.shape) if is_frame(value) else id(value)
+    return (id(value), value.shape) if is_frame(value) else spell_constant(value) or id(value)
 
 
 def describe_parts(value: Any, known: Collection[int], depth: int) -> object:

@@ -13,6 +13,7 @@ import numpy
 import torch
 
 from .codec import Unstorable, revive_value, simplify_value
+from .constants import hide_constants
 from .owners import HOOKS
 from .placeholders import LongList, is_placeholder
 from .tracker import AttributeKey, Tracker
@@ -167,7 +168,10 @@ def record_writes(tracker: Tracker, reads: set[AttributeKey]) -> Iterator[list[S
         for key in sorted({*shots, *list_keys()}):
             shot = shots.get(key, Shot(MISSING, None))
             found = list(list_writes(tuple(key), shot, tracker.read_value(key), key in reads))
-            with contextlib.suppress(Unstorable):
+            # Outside of the state, a dtype or a device is a cache. Reporting it would also change
+            # the hash of the first gradient, which a job that has begun compares.
+            spelling = contextlib.nullcontext if key in tracker.kept else hide_constants
+            with contextlib.suppress(Unstorable), spelling():
                 writes += [simplify_write(write, tracker) for write in found]
                 if found:
                     tracker.write_value(key, undo_writes(shot))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ..attributes.constants import record_modules
 from ..attributes.folder import list_files
 from .checkpoints import CheckpointCodec
 from .checks import UpdateChecks
@@ -25,6 +26,7 @@ class Hooks:
 
     def begin(self) -> None:
         """Ends the loading. Each process has the present values, so no state needs them."""
+        record_modules()
         self.tracker.begin()
         self.checks.first_files = list_files()
         self.stateless.begin()

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Iterator, Mapping
 
 from ...core.errors import Refused
+from ...torch.private import tree_leaves
 from ..attributes.metrics import lend_metrics, list_updates
 from ..attributes.owners import HOOKS
 from ..attributes.placeholders import name_hook
+from ..attributes.values import CLOCK
 from ..attributes.writes import record_writes
 from .effects import read_rates, write_rates
-from .records import ShardReport
+from .records import ShardReport, read_writes
 from .state import HookState
 from .stateless import Stateless
 
@@ -23,6 +26,7 @@ class ShardRecorder:
         self.last_report: object = None  # of the last shard, as JSON; None: the update needs none
         self.has_scheduled = False  # refuse_scheduling has given its note
         self.has_figures = False  # the last shard has logged a number that may be of its machine
+        self.timed: list[str] = []  # the places in which shards of this process have kept a time
 
     @contextlib.contextmanager
     def watch_shard(self, examples: int) -> Iterator[ShardReport]:
@@ -43,6 +47,8 @@ class ShardRecorder:
             with name_hook("a training step"):
                 yield report
             report["metrics"] = list_updates(metrics)
+        for write in read_writes(report):
+            self.note_times(write.key.describe(), write.value)
         if (now := read_rates(adapter.parts)) != rates:
             if now["schedulers"] == rates["schedulers"]:
                 report["rates"] = now
@@ -54,6 +60,19 @@ class ShardRecorder:
             adapter.wish_stop(wished)
         is_needed = report.keys() & {"writes", "full", "rates", "stop"}
         self.last_report = self.state.encode(report, self.state.make_codec()) if is_needed else None
+
+    def read_report(self) -> ShardReport:
+        """Returns the last shard's report as an update gets it."""
+        report: ShardReport | None = self.state.make_codec().decode(self.last_report)
+        return report or {}
+
+    def note_times(self, place: str, sent: object) -> None:
+        """Warns if a simplified value, or its JSON, has the marker of a time."""
+        texts = [leaf for leaf in tree_leaves(sent) if type(leaf) is str]
+        has_time = any(text == CLOCK or json.dumps(CLOCK) in text for text in texts)
+        if has_time and place not in self.timed:
+            self.timed.append(place)
+            self.adapter.functions.tell_note(explain_time(place))
 
     def inspect_logs(self, logged: Mapping[str, object]) -> None:
         """A tensor follows from the batch, and a plain number may not."""
@@ -71,3 +90,10 @@ class ShardRecorder:
         if not self.has_scheduled:
             self.has_scheduled = True
             self.adapter.functions.tell_note(text)
+
+
+def explain_time(place: str) -> str:
+    return (
+        f"trainer keeps a time in {place} during a training step, and hooks get 1 in its place, "
+        "since no result may depend on the machine; to see the time, log it in the step"
+    )

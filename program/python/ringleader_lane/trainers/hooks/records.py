@@ -57,6 +57,7 @@ class ShardReport(TypedDict, total=False):
     logs: list[LogCall] | dict[str, float]  # of Lightning, or of transformers
     # Lightning
     outputs: dict[str, torch.Tensor | float | None]  # of training_step; None: no single number
+    values: dict[str, str]  # JSON of the outputs that are no floats, if a hook gets them
     computed: list[str]  # the metrics whose result it has read
     # transformers
     loss: torch.Tensor  # for the logs

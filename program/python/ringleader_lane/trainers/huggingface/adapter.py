@@ -39,6 +39,7 @@ from .checks import (
 from .loaders import deal_batches, open_loader
 from .loop import HuggingFaceLoop
 from .loss import compute_loss
+from .trl import check_trl
 
 if TYPE_CHECKING:
     from transformers import Trainer, TrainerCallback
@@ -150,6 +151,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
 
     def check_trainer(self) -> None:
         unsupported, arguments = self.unsupported, self.arguments
+        unsupported.notes += check_trl(self.trainer, self.batches.processes)
         for name in self.overridden:
             if name in private.REPLACED and not (name == "train" and self.functions.is_script):
                 unsupported.add(

@@ -7,7 +7,7 @@ from typing import Any
 
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
-from ...usercode.clocks import Reading
+from ...usercode.clocks import Reading, unmark_reading
 from ..attributes.folder import make_checkpoint
 from ..attributes.placeholders import name_hook
 from ..early import EarlyChanges
@@ -66,7 +66,7 @@ class HuggingFaceLoop:
         """Takes the place of Trainer.log."""
         adapter = self.adapter
         if adapter.hooks.state.report is not None:
-            adapter.logged.update(logs)
+            adapter.logged.update({name: unmark_reading(x) for name, x in logs.items()})
             return
         mark_times(logs)
         plain(logs, *rest, **keywords)

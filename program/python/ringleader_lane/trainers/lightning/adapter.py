@@ -37,6 +37,7 @@ from .checks import (
 )
 from .logs import Logged, list_calls
 from .loop import LightningLoop
+from .outputs import encode_values, list_numbers
 from .parts import configure_parts
 from .trainer import hide_advice, make_trainer
 
@@ -330,7 +331,10 @@ class LightningAdapter(LightningBase):
             )
         if self.hooks.state.is_full or "full" in report or self.wishes_stop():
             named = output if isinstance(output, Mapping) else {"loss": loss}
-            report["outputs"] = {n: x if is_number(x) else None for n, x in named.items()}
+            report["outputs"] = list_numbers(named)
+            if "on_train_batch_end" in self.own_hooks:
+                report["values"] = encode_values(named, self.hooks.state)
+                self.hooks.recorder.note_times("the outputs of training_step", report["values"])
             report["logs"] = list_calls(logged, self.network)
             metrics = self.hooks.tracker.list_metrics().items()
             report["computed"] = [name for name, m in metrics if is_computed(m)]
@@ -400,7 +404,3 @@ class LightningAdapter(LightningBase):
         self.loop.set_progress(self.functions.step)
         file = os.path.join(directory, "model.ckpt")
         self.library.Trainer.save_checkpoint(self.trainer, file, weights_only=True)
-
-
-def is_number(value: object) -> bool:
-    return value.numel() == 1 if isinstance(value, torch.Tensor) else type(value) in (int, float)

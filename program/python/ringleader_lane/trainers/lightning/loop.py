@@ -15,12 +15,13 @@ from ...core.patching import replace_attributes
 from ...core.seeds import keep_generators
 from ...torch.lazy_cuda import Deferral, watch_device
 from ..attributes.metrics import is_computed_empty, is_metric
-from ..attributes.placeholders import MissingBatch, Placeholder
+from ..attributes.placeholders import MissingBatch
 from ..early import EarlyChanges
 from ..hooks.records import ShardReport
 from . import private
 from .base import LightningBase
-from .logs import Logged, average, repeat_calls
+from .logs import Logged, repeat_calls
+from .outputs import merge_outputs
 
 # Lightning calls these hooks before the backward pass has ended, and those too if it accumulates.
 EARLY = (
@@ -229,14 +230,7 @@ class LightningLoop:
         reports = [report for report in reports if "outputs" in report]
         with replace_attributes(self.adapter, is_repeating=True):
             repeat_calls(self.module, self.adapter.library.LightningModule.log, reports)
-        outputs: dict[str, Any] = {"loss": 0.0}
-        names = reports[0]["outputs"] if reports else {}
-        for name in names:
-            values = [report["outputs"].get(name) for report in reports]
-            if any(value is None for value in values):
-                outputs[name] = Placeholder(f"{name} of a training step's outputs; want one number")
-            else:
-                outputs[name] = average(values, [report["examples"] for report in reports])
+        outputs = {"loss": 0.0, **merge_outputs(reports, self.adapter.hooks.state)}
         loss = torch.as_tensor(outputs["loss"]).detach().float().requires_grad_()
         loss.register_hook(on_backward)
         return {**outputs, "loss": loss}

@@ -14,7 +14,7 @@ from typing import Any
 import torch
 
 from ...core.errors import Refused
-from ...usercode.clocks import READINGS
+from ...usercode.clocks import READINGS, unmark_reading
 from ...usercode.ownership import find_caller
 from . import private
 from .base import LightningBase
@@ -105,6 +105,8 @@ def intercept_logs(library: ModuleType) -> None:
         adapter = getattr(private.find_trainer(module), "ringleader", None)
         if adapter is None:
             plain(module, name, value, **options)
+        elif adapter.hooks.state.report is not None:
+            adapter.take_log(name, unmark_reading(value), options)
         elif type(value) in READINGS:  # no state may have it
             adapter.hooks.state.figures[name] = value
         elif adapter.take_log(name, value, options):

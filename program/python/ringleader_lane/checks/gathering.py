@@ -1,0 +1,149 @@
+"""Measures whether what a training step gathers from other processes reaches its gradient.
+
+A shard gets only its own values. That is harmless for a logged metric, and wrong for a loss.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection
+from typing import TYPE_CHECKING, cast
+
+import torch
+
+from ..core.messages import ShardRequest
+from ..core.patching import replace_attributes
+from ..core.probing import probe_program
+from ..core.trainermessages import Measured
+from ..runtime.keepers import open_keeper
+from ..runtime.program import Program
+from ..state.keeper import read_state
+from ..torch.tensors import hash_tensors
+from ..torch.trial import lend_model
+from ..trainers.adapter import Adapter
+from ..trainers.attributes.writes import record_writes
+from ..usercode.world import World
+from .peers import Peers
+from .probe import carry_writes
+from .trial import Trials
+
+if TYPE_CHECKING:
+    from ..torch.recipe import TorchRecipe
+
+DIRECTIONS = 1, -1
+
+
+class Measurement:
+    """Compares the gradients of one shard in one step."""
+
+    def __init__(self, program: Program, shard: ShardRequest, peers: Peers) -> None:
+        self.program = program
+        self.adapter: Adapter = program.functions.owner
+        self.shard = shard
+        self.peers = peers
+
+    def hash_gradients(self, direction: int = 0, shifted: Collection[str] = ()) -> list[int]:
+        """Computes the shard twice: a gathered value may act through a buffer or a counter."""
+        self.program.report_example()
+        with (
+            replace_attributes(self.peers, direction=direction, shifted=shifted),
+            record_writes(self.adapter.hooks.tracker, set()),
+            lend_model(self.adapter.network),
+        ):
+            first = self.hash_gradient()
+            carry_writes(self.adapter)
+            return first + self.hash_gradient()
+
+    def hash_gradient(self) -> list[int]:
+        network = self.adapter.network
+        network.zero_grad()
+        loss = self.program.call_network(self.shard)[0]
+        with cast("TorchRecipe", self.program.network).make_tensors():
+            torch.autograd.backward(loss.total)
+        gradients = [p.grad for p in network.parameters() if p.grad is not None]
+        return hash_tensors(gradients, self.adapter.find_device())
+
+    def judge_sites(self, stacks: Collection[str], usual: list[int]) -> bool | None:
+        """Tells whether a shift at some sites changes the gradient. None: the step has failed."""
+        verdict: bool | None = False
+        for direction in DIRECTIONS:
+            try:
+                if self.hash_gradients(direction, stacks) != usual:
+                    return True
+            except Exception:
+                verdict = None
+        return verdict
+
+    def judge_step(self) -> dict[str, bool | None]:
+        """Returns the verdict of judge_sites for each site that the step reaches, by stack."""
+        peers = self.peers
+        peers.has_group = False
+        peers.lines.clear()
+        World.sites.clear()
+        usual = alone = self.hash_gradients()
+        gatherers = set(peers.lines)
+        questions = World.sites.keys() - gatherers
+        if questions:
+            usual = self.join_group(alone)
+        verdicts: dict[str, bool | None] = dict.fromkeys(peers.lines, False)
+        stacks = list(verdicts)
+        if stacks and self.judge_sites(stacks, usual) is not False:
+            verdicts = {stack: self.judge_sites([stack], usual) for stack in stacks}
+        of_group = [stack for stack in stacks if stack not in gatherers]
+        if usual != alone and not any(map(verdicts.get, of_group)):  # the group itself matters
+            verdicts |= dict.fromkeys(of_group, True)
+        if None not in map(verdicts.get, of_group):
+            verdicts |= dict.fromkeys(questions & peers.guards, False)
+        if any(verdicts.values()) and self.hash_gradients() != usual:  # the step keeps a state
+            return dict.fromkeys(verdicts)
+        return verdicts
+
+    def join_group(self, alone: list[int]) -> list[int]:
+        """Returns the hashes in a group without shifts. Stays alone if the step fails there."""
+        peers = self.peers
+        lines = dict(peers.lines)
+        peers.has_group = True
+        peers.guards.clear()
+        with contextlib.suppress(Exception):
+            return self.hash_gradients()
+        peers.has_group = False
+        peers.guards.clear()
+        peers.lines = lines
+        return alone
+
+
+def measure_gathering(program: Program, shard: ShardRequest) -> Measured:
+    """Measures the first and the last step, since a term of the loss may follow a warm-up."""
+    adapter: Adapter = program.functions.owner
+    program.begin_call(0, program.seed)
+    open_keeper(
+        cast("TorchRecipe", program.network),
+        {"job": "", "constants": {}, "fork": None},
+        None,
+        read_state(None),
+    )
+    peers = Peers(adapter.batches.processes)
+    peers.install()
+    verdicts: list[tuple[str, bool | None]] = []
+    lines: list[str] = []
+    # A layer that starts with zeros would hide a term of the loss.
+    with probe_program(), Trials(program, shard).jitter(1):
+        Measurement(program, shard, peers).hash_gradient()  # fills caches
+        for step in sorted({0, adapter.steps - 1}):
+            judged = Measurement(program, {**shard, "step": step}, peers).judge_step()
+            verdicts += judged.items()
+            lines += [peers.lines[stack] for stack, matters in judged.items() if matters]
+    doubtful = {stack for stack, matters in verdicts if matters is None}
+    return {
+        "notes": [explain_loss(line, peers.size) for line in dict.fromkeys(lines)],
+        "measured": sorted({stack for stack, _ in verdicts} - doubtful),
+    }
+
+
+def explain_loss(line: str, processes: int) -> str:
+    """ChangesLoss in program/gathering.go recognizes this note."""
+    return (
+        f"trainer gathers from its other processes in {line}, and the gradient depends on that; a "
+        f"shard gets only its own values, so the job trains a different loss than {processes} "
+        "processes would; for a loss over the whole step, write a program with joint_loss"
+    )
