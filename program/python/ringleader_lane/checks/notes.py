@@ -10,6 +10,7 @@ from typing import Any, cast
 
 from ..core.errors import find_function
 from ..core.messages import InspectRequest, ShardRequest
+from ..core.patched import note_missing_names
 from ..core.probing import probe_program
 from ..core.versions import note_untested
 from ..runtime.program import Program
@@ -43,7 +44,7 @@ def list_notes(
             + ", which ringleader run chooses among those"
             * program.functions.is_script
         )
-    notes += note_untested()
+    notes += note_untested() + note_missing_names()
     racing: set[str] = set()
     steps = list_probed_steps(program)
     for step in steps:
