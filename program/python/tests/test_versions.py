@@ -17,7 +17,8 @@ SCRIPTS = pathlib.Path(__file__).parents[3] / "scripts"
 def test_the_ends_are_tested(end: str, place: int) -> None:
     lines = (SCRIPTS / f"program-packages-{end}.txt").read_text().splitlines()
     pinned = dict(re.split("==?", line) for line in lines if not line.startswith("#"))
-    for module, package in ("sys", "python"), ("torch", "pytorch-cpu"), ("numpy", "numpy"):
+    torch = "torch" if "torch" in pinned else "pytorch-cpu"  # from PyPI, or from conda-forge
+    for module, package in ("sys", "python"), ("torch", torch), ("numpy", "numpy"):
         assert read_minor(pinned[package]) == read_minor(TESTED[module][place])
 
 
@@ -32,6 +33,7 @@ def test_a_version_outside_gets_a_note(
     assert any(f"NumPy {version}" in note for note in note_untested()) == is_noted
 
 
-def test_the_readme_installs_a_tested_pytorch() -> None:
-    major, minor = read_minor(TESTED["torch"][2])
-    assert f'"torch<{major}.{minor + 1}"' in (SCRIPTS.parent / "README.md").read_text("utf-8")
+def test_the_manual_names_the_tested_pytorch() -> None:
+    name, oldest, newest = TESTED["torch"]
+    guide = SCRIPTS.parent / "docs/guides/trainer/programs.md"
+    assert f"{name} {oldest} to {newest}" in guide.read_text("utf-8")
