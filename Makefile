@@ -102,11 +102,11 @@ test-numpy: deps ## the part of test that tests the Python code without PyTorch 
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q
 
 # .ci/suites lists the parts, and the nightly workflow also has the others.
-OTHER_SUITES := test-versions test-libraries test-onnx test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
+OTHER_SUITES := test-versions test-libraries test-latest test-onnx test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
 
 .PHONY: test-all
 test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
-test-all: test-runs test-trainers test-arguments test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
+test-all: test-runs test-trainers test-arguments test-pretrained test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These suites need root or a large download, and have not run: $(OTHER_SUITES)."
 
 pythons   = $(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh)
@@ -139,7 +139,7 @@ test-versions: deps ## test programs with the oldest and the newest Python, PyTo
 		python=$$(scripts/trainer-python.sh $$end) && $$python -m pytest -q $(TRAINERS) && \
 		LIGHTNING=pytorch_lightning $$python -m pytest -q program/python/tests/test_lightning.py || exit 1; done
 
-TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py loaders.py)
+TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py loaders.py values.py gathering.py patched.py)
 
 .PHONY: test-trainers
 test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 15 minutes
@@ -152,7 +152,18 @@ test-arguments: build ## compare ringleader run with torchrun for each argument 
 
 .PHONY: test-libraries
 test-libraries: build ## the same for sentence-transformers, RecTools, TRL and PEFT; downloads them and all-MiniLM-L6-v2 once
-	@python=$$(scripts/trainer-python.sh libraries) && HF_HOME=$(CACHE)/models $(binary) $$python -m pytest -qs program/python/judged/test_libraries.py
+	@python=$$(scripts/trainer-python.sh libraries) && HF_HOME=$(CACHE)/models $(binary) $$python -m pytest -qs $(JUDGED)/test_libraries.py $(JUDGED)/test_trl.py $(PATCHED)
+
+JUDGED  := program/python/judged
+PATCHED := program/python/tests/test_patched.py
+
+.PHONY: test-pretrained
+test-pretrained: build ## compare the fine-tuning of a pretrained model with torchrun, with the newest tested transformers; downloads both once
+	@python=$$(scripts/trainer-python.sh pretrained) && HF_HOME=$(CACHE)/models $(binary) $$python -m pytest -qs $(JUDGED)/test_pretrained.py $(PATCHED) -k 'finetuning or transformers'
+
+.PHONY: test-latest
+test-latest: build ## the same, and each trainer of TRL, with the releases that pip installs today; downloads 6 GB each time
+	@python=$$(scripts/latest-python.sh) && HF_HOME=$(CACHE)/models $(binary) $$python -m pytest -qs $(JUDGED)/test_pretrained.py $(JUDGED)/test_trl.py $(PATCHED)
 
 ONNX := onnx==1.24.0 onnx-ir==1.2.0 onnxscript==0.7.2 onnxruntime==1.32.0 protobuf==7.37.1 flatbuffers==26.12.11
 

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # Prints the path of a Python with the oldest or the newest Lightning and transformers that are
 # tested. It is created in the cache if necessary, on top of the same end's PyTorch.
-# The argument "libraries" gives those of make test-libraries, on top of the usual one.
+# The arguments "libraries" and "pretrained" give those of make test-libraries and test-pretrained,
+# on top of the usual one.
 #
 #   $(scripts/trainer-python.sh oldest) -m pytest program/python/tests/test_hooks.py
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 packages=scripts/trainer-packages-$1.txt
-if [ "$1" = libraries ]; then
+if [ "$1" = libraries ] || [ "$1" = pretrained ]; then
   base=$(scripts/program-python.sh) options=(--no-deps)
 else
   base=$(PACKAGES=scripts/program-packages-$1.txt scripts/program-python.sh) options=()

@@ -20,6 +20,7 @@ jobs:
           - .ci/run all
           - make test-versions
           - make test-libraries
+          - make test-latest
           - make test-onnx
           - make test-examples
           - make test-spark
