@@ -345,7 +345,8 @@ test-cuda-kernels:
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -skip TestPublishedStep ./device/cuda/... && $(test-cuda) -run '$(ON_GPU)' ./model
 
 test-cuda-clusters:
-	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e ./e2e/releases
+	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_MINIO,minio.sh) && \
+		$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e ./e2e/releases
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run TestPublishedStep ./device/cuda && $(test-cuda) -run '$(ON_GPU)' ./worker/engine
 
 test-gpu-check: gpu-check

@@ -114,9 +114,9 @@ func (i *injector) turnBackCoordinators(ctx context.Context, c *cluster.Cluster,
 	return nil
 }
 
-// damageDisk kills a coordinator, damages one of its files, and starts it again. The coordinator
-// must have lost nothing, or else refuse to start. It then gets an empty directory, as its message
-// advises.
+// damageDisk kills a coordinator, damages one of its files, and starts it again. At an even step,
+// the file is one of its log. The coordinator must have lost nothing, or else refuse to start. It
+// then gets an empty directory, as its message advises.
 func (i *injector) damageDisk(ctx context.Context, c *cluster.Cluster, target *cluster.Process, f fault) error {
 	if len(c.Coordinators) == 1 {
 		return fmt.Errorf("no other coordinator has a copy of its log: %w", errNoTarget)
@@ -134,7 +134,7 @@ func (i *injector) damageDisk(ctx context.Context, c *cluster.Cluster, target *c
 	if err != nil {
 		return err
 	}
-	damage, err := damageFile(dir, rand.New(rand.NewPCG(f.placeSeed(), stored)))
+	damage, err := damageFile(dir, f.step%2 == 0, rand.New(rand.NewPCG(f.placeSeed(), stored)))
 	if err != nil {
 		return err
 	}
@@ -165,9 +165,9 @@ func (i *injector) damageDisk(ctx context.Context, c *cluster.Cluster, target *c
 	return replaceDisk(ctx, c, target, id)
 }
 
-// damageFile damages a random file of a directory in a random way, and says what it has done. Each
-// used block is equally likely to be hit, so the log usually is.
-func damageFile(dir string, random *rand.Rand) (damage string, err error) {
+// damageFile damages a random used block of a directory in a random way, or its whole file, and
+// says what it has done. With onlySegments, it chooses among the files that hold the log's entries.
+func damageFile(dir string, onlySegments bool, random *rand.Rand) (damage string, err error) {
 	const blockSize = 4096
 	type block struct {
 		path       string
@@ -175,7 +175,7 @@ func damageFile(dir string, random *rand.Rand) (damage string, err error) {
 	}
 	var blocks []block
 	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || entry.IsDir() || onlySegments && filepath.Ext(path) != ".wal" {
 			return err
 		}
 		content, err := os.ReadFile(path)
@@ -188,6 +188,9 @@ func damageFile(dir string, random *rand.Rand) (damage string, err error) {
 	})
 	if err != nil {
 		return "", err
+	}
+	if len(blocks) == 0 {
+		return "", fmt.Errorf("%s has no entry", dir)
 	}
 	b := blocks[random.IntN(len(blocks))]
 	content, err := os.ReadFile(b.path)
