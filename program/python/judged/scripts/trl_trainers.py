@@ -18,8 +18,8 @@ def list_rows(trainer: str) -> list[dict[str, object]]:
         return [{"text": text} for text in TEXTS]
     prompts = [{"prompt": text[:3]} for text in TEXTS]
     pairs = list(enumerate(zip(prompts, TEXTS, strict=True)))
-    if trainer == "KTO":
-        return [{**row, "completion": text[3:], "label": at % 3 > 0} for at, (row, text) in pairs]
+    if trainer == "KTO":  # with mostly desirable rows, the KL term soon rises above its clamp
+        return [{**row, "completion": text[3:], "label": at > 0} for at, (row, text) in pairs]
     if trainer in ("DPO", "Reward"):
         return [{**row, "chosen": text[3:], "rejected": " 0 0"} for _, (row, text) in pairs]
     return prompts
@@ -54,6 +54,8 @@ def main(out: Path, variant: str) -> None:
     if name in ("GRPO", "RLOO"):
         options |= {"num_generations": 2, "max_completion_length": 4}
         parts = {"reward_funcs": reward_length}
+    elif name == "KTO":
+        options |= {"beta": 1.0}
     elif name == "Distillation":
         options |= {"max_completion_length": 4}
         parts = {"teacher_model": kind.from_pretrained(base)}
