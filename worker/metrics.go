@@ -150,11 +150,13 @@ type countedLink struct {
 
 // Send implements allreduce.Link.
 func (l *countedLink) Send(ctx context.Context, f *allreduce.Frame) error {
-	err := l.Link.Send(ctx, f)
+	if err := l.Link.Send(ctx, f); err != nil {
+		return err // Omitted may still be that of the frame before
+	}
 	bytes := f.Payload.Len() - f.Omitted
 	l.out.Add(float64(bytes))
 	l.sent += int64(bytes)
-	return err
+	return nil
 }
 
 // Recv implements allreduce.Link.
