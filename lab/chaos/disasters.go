@@ -51,11 +51,13 @@ func (i *injector) saveCoordinators(ctx context.Context, c *cluster.Cluster, f f
 	}
 	i.saved[f.spec] = dir
 	if f.kind == kindRestore {
-		backup, err := c.Client.BackUp(ctx)
-		if err != nil {
-			// The leader may just have been replaced, and a backup is not repeated by itself.
-			backup, err = c.Client.BackUp(ctx)
-		}
+		var backup []byte
+		// A backup fails if the leader changes meanwhile.
+		err := cluster.Poll(ctx, cluster.StartLimit, "a backup", func(ctx context.Context) (bool, error) {
+			var failed error
+			backup, failed = c.Client.BackUp(ctx)
+			return failed == nil, nil
+		})
 		if err != nil {
 			return err
 		}
