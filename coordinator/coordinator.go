@@ -34,6 +34,7 @@ type Coordinator struct {
 	// present addresses of nodes that have moved
 	moved      addressBook
 	candidates candidates // nodes that wait for a vote, if this node leads
+	replaced   replacedNodes
 	grpc       *grpc.Server
 	ask        *client.Client // calls the other coordinators
 

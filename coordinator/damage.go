@@ -13,7 +13,7 @@ import (
 // errPartLost means that a node's directory lacks something that the node had stored. The node may
 // have acknowledged it, so the node must not vote.
 var errPartLost = errors.New("part of the directory was lost. " +
-	"If the other coordinators have a leader, move the directory aside, and this one joins them again with an empty one. " +
+	"If the other coordinators have a leader, move the directory aside, and start this one again with --peers to join them. " +
 	`Otherwise keep it, and save its jobs with "ringleader coordinator backup FILE --data-dir DIR" for "ringleader coordinator restore"`)
 
 // describeDamage returns an errPartLost that names a file and what is wrong with it.

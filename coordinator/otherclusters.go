@@ -1,11 +1,15 @@
 package coordinator
 
 import (
+	"context"
 	"errors"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -15,7 +19,7 @@ import (
 
 var errOtherCluster = errors.New("it belongs to a different cluster than this leader, because one of them was restored from a backup")
 
-// otherClustersEvery is how often a node asks its configured peers for their cluster.
+// otherClustersEvery is how often a node asks the coordinators that it knows for their cluster.
 const otherClustersEvery = 10 * time.Second
 
 // describeSelf returns this node's answer to the method Cluster.
@@ -24,8 +28,8 @@ func (c *Coordinator) describeSelf() *rpcpb.ClusterResponse {
 	return own
 }
 
-// watchOtherClusters warns once of each configured peer that belongs to a different cluster, until
-// the node stops.
+// watchOtherClusters warns once of each coordinator that belongs to a different cluster, until the
+// node stops. A backup does not name the old members, so these report to the restored cluster.
 func (c *Coordinator) watchOtherClusters() {
 	warned := map[string]bool{} // by id
 	for {
@@ -34,24 +38,56 @@ func (c *Coordinator) watchOtherClusters() {
 			return
 		case <-time.After(otherClustersEvery):
 		}
-		for _, addr := range slices.Concat(c.cfg.Peers, c.cfg.Join) {
+		known := slices.Concat(c.otherAddresses(), c.replaced.listRecent())
+		for _, addr := range known {
 			if addr == c.addr {
 				continue
 			}
 			other, err := c.ask.ClusterAt(c.ctx, addr)
-			if err != nil || warned[other.SelfId] {
+			if err != nil {
 				continue
 			}
 			own := c.describeSelf()
 			if !client.AreDifferentClusters(own, other) {
 				continue
 			}
-			warned[other.SelfId] = true
-			if own.RestoredMs > other.RestoredMs {
-				c.cfg.Log.Warn("coordinator " + addr + " " + client.DescribeReplaced(c.addr, own))
-			} else {
-				c.cfg.Log.Warn("this coordinator " + client.DescribeReplaced(addr, other))
+			warning := "coordinator " + addr + " " + client.DescribeReplaced(c.addr, own)
+			if own.RestoredMs < other.RestoredMs {
+				warning = "this coordinator " + client.DescribeReplaced(addr, other)
+				_ = c.ask.ReportReplaced(c.ctx, addr, c.addr) // the next round reports again
+			}
+			if !warned[other.SelfId] {
+				warned[other.SelfId] = true
+				c.cfg.Log.Warn(warning)
 			}
 		}
 	}
+}
+
+// replacedNodes has the coordinators that have reported that this cluster has replaced theirs.
+type replacedNodes struct {
+	mu       sync.Mutex
+	reported map[string]time.Time // by address
+}
+
+// recordReplaced records the report of a coordinator. It ignores all other callers, because clients
+// dial these addresses.
+func (c *Coordinator) recordReplaced(call context.Context, addr string) {
+	if addr == "" || identity.CallerOf(call).Role != identity.Coordinator {
+		return
+	}
+	c.replaced.mu.Lock()
+	defer c.replaced.mu.Unlock()
+	if c.replaced.reported == nil {
+		c.replaced.reported = map[string]time.Time{}
+	}
+	c.replaced.reported[addr] = time.Now()
+}
+
+// listRecent returns the addresses of those that still report, sorted.
+func (r *replacedNodes) listRecent() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.reported, func(_ string, at time.Time) bool { return time.Since(at) > 3*otherClustersEvery })
+	return slices.Sorted(maps.Keys(r.reported))
 }

@@ -66,7 +66,7 @@ func RescueDir(dir string, w io.Writer, salvage bool) (Rescue, error) {
 		r.Damage = removeRemedy(damage)
 	}
 	if r.next == 1 {
-		return r.Rescue, fmt.Errorf("%s, and none of its entries can be read", r.Damage)
+		return r.Rescue, fmt.Errorf("%s, and none of its entries can be read; restore your last regular backup instead", r.Damage)
 	}
 	r.countLost(v.findReached() + 1)
 	r.Index = r.state.View().Index
@@ -74,6 +74,24 @@ func RescueDir(dir string, w io.Writer, salvage bool) (Rescue, error) {
 		return r.Rescue, fmt.Errorf("%s; %d of its entries are lost, so %w", r.Damage, r.Lost, ErrEntriesLost)
 	}
 	return r.Rescue, r.state.View().WriteSnapshot(w)
+}
+
+// IsOwnFile reports whether writing to a path would change what a coordinator stores in a
+// directory.
+func IsOwnFile(dir, path string) bool {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	path, err := filepath.Abs(path)
+	for ; err == nil && path != filepath.Dir(path); path = filepath.Dir(path) {
+		info, _ := os.Stat(path) // nil is no file's equal
+		for _, name := range []string{lockName, witnessFile, logFolder, snapshotsFolder} {
+			if own, err := os.Stat(filepath.Join(dir, name)); err == nil && os.SameFile(own, info) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // describeEmpty returns the error for a directory without a cluster's state. It names a folder

@@ -68,6 +68,9 @@ func TestRestoredClusterStaysApart(t *testing.T) {
 				var oldLog, restoredLog, dialled sharedText
 				cfg := c.restoreNode(c.peers[0])
 				cfg.Log = slog.New(slog.NewTextHandler(&restoredLog, nil))
+				if !oldOnesFirst {
+					cfg.Peers = nil // it then knows nothing of the old nodes
+				}
 				dial := cfg.Dial
 				cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 					if !slices.Contains(c.peers, addr) {
@@ -97,6 +100,10 @@ func TestRestoredClusterStaysApart(t *testing.T) {
 					return oldLog.contains("this coordinator belongs to a different cluster") &&
 						restoredLog.contains("coordinator "+c.peers[2]+" belongs to a different cluster")
 				})
+
+				if named := restored.describeSelf().Replaced; !slices.Equal(named, c.peers[1:]) {
+					t.Errorf("the restored node names %v as replaced; expected %v", named, c.peers[1:])
+				}
 
 				// Neither leader admits a node of the other cluster, even if asked to.
 				for leader, stranger := range map[*Coordinator]*Coordinator{restored: c.nodes[oldLeader], c.nodes[oldLeader]: restored} {

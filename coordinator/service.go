@@ -218,7 +218,8 @@ func (s *service) WatchJob(req *rpcpb.WatchJobRequest, stream rpcpb.CoordinatorS
 }
 
 // Cluster implements the service. Any coordinator answers from its own state.
-func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.ClusterResponse, error) {
+func (s *service) Cluster(ctx context.Context, req *rpcpb.ClusterRequest) (*rpcpb.ClusterResponse, error) {
+	s.c.recordReplaced(ctx, req.GetReplacedAddress())
 	addr, id := s.c.raft.LeaderWithID()
 	servers := s.c.members()
 	out := &rpcpb.ClusterResponse{
@@ -231,6 +232,7 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 	restore := s.c.fsm.View().LastRestore()
 	out.ClusterId = restore.GetClusterId()
 	out.RestoredMs = restore.GetTimeMs()
+	out.Replaced = s.c.replaced.listRecent()
 	for _, n := range servers {
 		out.Coordinators = append(out.Coordinators,
 			&rpcpb.CoordinatorInfo{Id: string(n.ID), Address: s.c.findAddress(n), Voter: n.Suffrage == 0})

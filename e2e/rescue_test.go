@@ -39,6 +39,7 @@ func TestRescueOfADamagedCoordinator(t *testing.T) {
 		{[]string{"--data-dir", k.dataDir, "--bind", k.flags[1], "--token-file", k.flags[3]}, segments[0] + " is damaged"},
 		{[]string{"backup", k.backup, "--data-dir", k.dataDir}, "pass --salvage"},
 		{[]string{"backup", k.backup, "--data-dir", filepath.Dir(k.dataDir)}, "holds no coordinator's state"},
+		{[]string{"backup", segments[0], "--data-dir", k.dataDir, "--salvage"}, "is a part of the directory"},
 		{[]string{"backup", k.backup, "--salvage"}, "--salvage needs --data-dir"},
 	} {
 		_, stderr, err := runProgram(t, append([]string{"coordinator"}, c.args...)...)

@@ -58,6 +58,9 @@ With --salvage, it saves all the others.`,
 
 // backUpDirectory writes the backup of a stopped coordinator, and reports what it lacks.
 func backUpDirectory(cmd *cobra.Command, dir, file string, salvage bool) error {
+	if coordinator.IsOwnFile(dir, file) {
+		return fmt.Errorf("FILE %s is a part of the directory %s; expected a path outside of it", file, dir)
+	}
 	var copied bytes.Buffer
 	r, err := coordinator.RescueDir(dir, &copied, salvage)
 	if errors.Is(err, coordinator.ErrEntriesLost) {

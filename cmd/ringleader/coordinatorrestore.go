@@ -32,14 +32,14 @@ tells you what to repeat.`,
 		Example: "  ringleader coordinator restore cluster.backup --data-dir /var/lib/ringleader-new",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			backup, err := os.ReadFile(args[0])
-			if err == nil {
-				err = coordinator.RestoreDir(dir, bytes.NewReader(backup))
-			}
-			var restored *state.State
-			if err == nil {
-				restored, err = state.ReadSnapshot(bytes.NewReader(backup))
-			}
 			if err != nil {
+				return exitcode.With(exitcode.Input, err)
+			}
+			restored, err := state.ReadSnapshot(bytes.NewReader(backup))
+			if err != nil {
+				return exitcode.With(exitcode.Input, fmt.Errorf("%s is no backup, or is damaged: %w", args[0], err))
+			}
+			if err := coordinator.RestoreDir(dir, bytes.NewReader(backup)); err != nil {
 				return exitcode.With(exitcode.Input, err)
 			}
 			describeRestore(cmd.ErrOrStderr(), restored.View())

@@ -228,13 +228,17 @@ func describeAsLeader(
 // ClusterAt describes the cluster as one coordinator sees it, also if that coordinator does not
 // lead. It makes one attempt.
 func (c *Client) ClusterAt(ctx context.Context, addr string) (*rpcpb.ClusterResponse, error) {
+	return c.requestCluster(ctx, addr, &rpcpb.ClusterRequest{})
+}
+
+func (c *Client) requestCluster(ctx context.Context, addr string, req *rpcpb.ClusterRequest) (*rpcpb.ClusterResponse, error) {
 	conn, err := c.connectionTo(addr)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
 	defer cancel()
-	out, err := rpcpb.NewCoordinatorServiceClient(conn).Cluster(ctx, &rpcpb.ClusterRequest{})
+	out, err := rpcpb.NewCoordinatorServiceClient(conn).Cluster(ctx, req)
 	if err != nil {
 		return nil, fmt.Errorf("describe cluster at %s: %w", addr, explainError(err))
 	}

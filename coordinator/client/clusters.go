@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -19,10 +20,17 @@ func listsMember(r *rpcpb.ClusterResponse, id string) bool {
 	return slices.ContainsFunc(r.Coordinators, func(n *rpcpb.CoordinatorInfo) bool { return n.Id == id })
 }
 
+// ReportReplaced tells a coordinator of a restored cluster that the caller, a coordinator at the
+// address own, still belongs to the cluster before.
+func (c *Client) ReportReplaced(ctx context.Context, successor, own string) error {
+	_, err := c.requestCluster(ctx, successor, &rpcpb.ClusterRequest{ReplacedAddress: own})
+	return err
+}
+
 // DescribeReplaced continues a sentence about a coordinator whose cluster a restore has replaced.
 // successor is the answer of the coordinator at addr, which belongs to the restored cluster.
 func DescribeReplaced(addr string, successor *rpcpb.ClusterResponse) string {
 	restored := time.UnixMilli(successor.RestoredMs).UTC().Format(time.DateTime)
 	return fmt.Sprintf("belongs to a different cluster than %s, which was restored from a backup at %s UTC; "+
-		"stop it, move its --data-dir aside, and start it again, so that it joins the restored cluster", addr, restored)
+		"stop it, move its --data-dir aside, and start it again with --peers, so that it joins the restored cluster", addr, restored)
 }

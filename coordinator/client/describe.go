@@ -65,10 +65,14 @@ func (c *Client) describeAt(ctx context.Context, addrs []string) []Description {
 // unaskedCoordinators returns the coordinators that answers name and that are not among all.
 func unaskedCoordinators(all []Description) (addrs []string) {
 	for _, d := range all {
+		named := slices.Clone(d.Cluster.GetReplaced())
 		for _, n := range d.Cluster.GetCoordinators() {
-			asked := slices.ContainsFunc(all, func(d Description) bool { return d.Address == n.Address })
-			if !asked && !slices.Contains(addrs, n.Address) {
-				addrs = append(addrs, n.Address)
+			named = append(named, n.Address)
+		}
+		for _, addr := range named {
+			asked := slices.ContainsFunc(all, func(d Description) bool { return d.Address == addr })
+			if !asked && !slices.Contains(addrs, addr) {
+				addrs = append(addrs, addr)
 			}
 		}
 	}

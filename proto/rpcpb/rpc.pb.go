@@ -130,9 +130,12 @@ func (ChangeAction) EnumDescriptor() ([]byte, []int) {
 }
 
 type ClusterRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The address of the caller, if it is a coordinator that has found that a restore has replaced its
+	// cluster by that of the callee.
+	ReplacedAddress string `protobuf:"bytes,140,opt,name=replaced_address,json=replacedAddress,proto3" json:"replaced_address,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ClusterRequest) Reset() {
@@ -165,6 +168,13 @@ func (*ClusterRequest) Descriptor() ([]byte, []int) {
 	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *ClusterRequest) GetReplacedAddress() string {
+	if x != nil {
+		return x.ReplacedAddress
+	}
+	return ""
+}
+
 type ClusterResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LeaderId      string                 `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
@@ -189,8 +199,9 @@ type ClusterResponse struct {
 	RingGrpc        *bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3,oneof" json:"ring_grpc,omitempty"`                        // flag --ring-transport is grpc; absent before version 0.11
 	// The restore from a backup that has begun the coordinator's cluster. Both fields are unset if
 	// there was none, or if a version before 0.11 has made it.
-	ClusterId     string `protobuf:"bytes,140,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	RestoredMs    int64  `protobuf:"varint,141,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
+	ClusterId     string   `protobuf:"bytes,140,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	RestoredMs    int64    `protobuf:"varint,141,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
+	Replaced      []string `protobuf:"bytes,142,rep,name=replaced,proto3" json:"replaced,omitempty"` // the replaced_address of recent requests
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -349,6 +360,13 @@ func (x *ClusterResponse) GetRestoredMs() int64 {
 		return x.RestoredMs
 	}
 	return 0
+}
+
+func (x *ClusterResponse) GetReplaced() []string {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
 }
 
 type CoordinatorInfo struct {
@@ -3767,8 +3785,9 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
-	"\x0eClusterRequest\"\x92\x06\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"<\n" +
+	"\x0eClusterRequest\x12*\n" +
+	"\x10replaced_address\x18\x8c\x01 \x01(\tR\x0freplacedAddress\"\xaf\x06\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3792,7 +3811,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x8c\x01 \x01(\tR\tclusterId\x12 \n" +
 	"\vrestored_ms\x18\x8d\x01 \x01(\x03R\n" +
-	"restoredMsB\r\n" +
+	"restoredMs\x12\x1b\n" +
+	"\breplaced\x18\x8e\x01 \x03(\tR\breplacedB\r\n" +
 	"\v_ring_clearB\x10\n" +
 	"\x0e_keep_ended_msB\t\n" +
 	"\a_storesB\x14\n" +
