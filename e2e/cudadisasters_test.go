@@ -34,7 +34,7 @@ func TestCUDADisasters(t *testing.T) {
 		"what.data=" + importDemoData(t), "what.steps=40", "what.shards=2", "what.users_per_shard=2",
 		"what.model.preset=tiny", "what.model.window=16", "what.model.item_hidden=32",
 		"what.negatives.in_batch=32", "what.negatives.random=32",
-		"how.device=cuda", "how.checkpoint.every=5", "how.deadlines.hang=60s",
+		"how.device=cuda", "how.workers.max=2", "how.checkpoint.every=5", "how.deadlines.hang=60s",
 	}
 	_, want := runLocal(t, job, setFlags(settings, "--workers", "1")...)
 
