@@ -37,11 +37,12 @@ func TestCUDADisasters(t *testing.T) {
 		"how.device=cuda", "how.workers.max=2", "how.checkpoint.every=5", "how.deadlines.hang=60s",
 	}
 	_, want := runLocal(t, job, setFlags(settings, "--workers", "1")...)
+	settings = append(settings, "how.workers.min=2") // so that no joiner races the end of the job
 
 	out, history, err := runProgramWith(t, twoGPUs, slices.Concat([]string{"local", job}, setFlags(settings,
 		"--dir", t.TempDir(), "--json", "--set", "how.store=s3://bucket/disasters",
 		"--coordinators", "3", "--workers", "2", "--ring-transport", "grpc",
-		"--fault", "kill:worker:1@17", "--fault", "join:worker@18", "--fault", "damage:leader@24", "--fault", "restore:coordinators@28",
+		"--fault", "restart:worker:1@17", "--fault", "damage:leader@24", "--fault", "restore:coordinators@28",
 	))...)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, history)
