@@ -47,6 +47,9 @@ func (s *Schedule) addDisasters(seed uint64, round int) {
 	random := rand.New(rand.NewPCG(^seed, uint64(round)))
 	for i, spec := range s.Faults {
 		f, err := parseFault(spec)
+		if f.kind == "flip-sum" {
+			return // going back to a checkpoint would erase a flip that the workers have missed
+		}
 		isPassing := f.duration > 0 || f.target == targetLeader || f.target == targetCoordinators
 		if err == nil && isPassing && random.IntN(3) == 0 {
 			disaster := disasterForms[random.IntN(len(disasterForms))]
