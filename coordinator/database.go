@@ -22,7 +22,7 @@ import (
 // damaged. So a start reads the database without writing to it, compares the values with the
 // segments and the witness, and then continues with a new file.
 
-// Keys in the database, besides those of vote.go.
+// Keys in the database. vote.go defines the keys of the vote.
 var (
 	keyID   = []byte("ringleader-id")
 	keyTerm = []byte("CurrentTerm")

@@ -84,7 +84,7 @@ func (c *Coordinator) recordReplaced(call context.Context, addr string) {
 	c.replaced.reported[addr] = time.Now()
 }
 
-// listRecent returns the addresses of those that still report, sorted.
+// listRecent returns the sorted addresses of the coordinators that have reported recently.
 func (r *replacedNodes) listRecent() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// rewoundJob keeps only one checkpoint, so that those of a backup are soon gone.
+// rewoundJob keeps only one checkpoint, so retention soon deletes the ones that a backup lists.
 var rewoundJob = []string{"what.steps=30", "how.checkpoint.every=10", "how.checkpoint.keep=1", "how.deadlines.hang=40s"}
 
 // saveState returns a function that turns the coordinator's state back to the present one.
