@@ -23,6 +23,8 @@ type explanation struct {
 	Step, Shard     int
 	FromStep        int `json:"from_step"`
 	Chosen, Ranking string
+	Saved           string
+	ForkCommand     string `json:"fork_command"`
 	Verified        bool
 	Norm            any `json:"gradient_norm"`
 
@@ -109,7 +111,7 @@ func TestExplainFindsTheRow(t *testing.T) {
 				mustRun(t, train...)
 			}
 			before := stampFiles(t, run, out)
-			x := explainRun(t, run)
+			x := explainRun(t, run, "--save", t.TempDir()+"/before")
 			first := x.Examples[0]
 			t.Logf("step %d (%s): row %d has the loss %v, and the next %v", x.Step, x.Chosen, first.findRow(), first.Loss, x.Examples[1].Loss)
 			if first.findRow() != badRow || x.Ranking != "exact" || (first.Loss == "NaN") != (fault == "nan") {
@@ -129,6 +131,12 @@ func TestExplainFindsTheRow(t *testing.T) {
 func compareWithAutograd(t *testing.T, kind, run string, x explanation) {
 	stopped := filepath.Join(t.TempDir(), "run")
 	mustRun(t, spikeCommand(t, kind, "spike", stopped, t.TempDir(), x.Step-1)...)
+	if same, _ := filepath.Glob(filepath.Join(stopped, "store", filepath.Base(x.Saved))); len(same) != 1 {
+		t.Errorf("%s is not the state of a run that stops before the step", x.Saved)
+	}
+	if kind == "stream" && exportWeightsOf(t, runForkCommand(t, x)) != exportWeightsOf(t, run) {
+		t.Error("a fork without a repair ends with different weights than the run")
+	}
 	weights := filepath.Join(t.TempDir(), "model.safetensors")
 	mustRun(t, "checkpoint", "export", stopped, "--out", weights)
 	other := explainRun(t, run, "--shard", strconv.Itoa(1-x.Shard))

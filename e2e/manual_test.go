@@ -86,7 +86,7 @@ test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
 	{path: "docs/guides/cluster/queues.md", python: pythontest.NumPy, before: haveCluster + "export RINGLEADER_TOKEN_FILE=cluster.key\n"},
 	{
 		path: "docs/guides/trainer/loss-spikes.md", python: pythontest.NumPy, before: haveCluster,
-		want: []string{`equals the recorded one`, `71234 +NaN`, `replaying 1 step from the checkpoint`},
+		want: []string{`equals the recorded one`, `71234 +NaN`, `saved the state before step 125`, `replaying 1 step from the checkpoint`},
 	},
 	{path: "docs/guides/trainer/migrating.md", python: pythontest.Torch, want: []string{`Adam has made 60 steps`}},
 	{path: "docs/guides/trainer/performance.md", python: pythontest.NumPy, want: []string{`cumulative`}},

@@ -25,13 +25,15 @@ type Debug struct {
 	// ReplayFolder is set if the program replays a run. It is a new folder, and gets the files that
 	// the program writes: see usercode/diversion.py.
 	ReplayFolder string
+	Confinement  *Confinement // of a replay; nil: native code can write anywhere
 }
 
 // startDebugging gives the terminal to a new process, which ends with ctx also while pdb waits.
-func startDebugging(ctx context.Context, p *pyproc.Process, d *Debug) error {
+func startDebugging(ctx context.Context, p *pyproc.Process, o *Options) error {
+	d := o.Debug
 	context.AfterFunc(ctx, func() { p.Kill(syscall.SIGKILL) })
 	if d.ReplayFolder != "" {
-		err := callProcess(ctx, p, pyproc.DivertWritesRequest{Folder: d.ReplayFolder}, nil, pyproc.CallOptions{})
+		err := callProcess(ctx, p, o.replay.diversion, nil, pyproc.CallOptions{})
 		if err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func (l loader) fork() (*pyproc.Process, error) {
 // checks in a copy of it.
 func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Description, first []byte, err error) {
 	if o.Debug != nil {
-		if err := startDebugging(ctx, opener, o.Debug); err != nil {
+		if err := startDebugging(ctx, opener, o); err != nil {
 			return d, nil, err
 		}
 	}

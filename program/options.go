@@ -71,11 +71,12 @@ type Options struct {
 	// Origin is the checkpoint whose stream the job goes on with, for Advise; nil: none.
 	Origin *Origin
 
-	record    *parts.Record       // of a stream that was opened before
-	isApart   bool                // see parts.Record
-	imports   []string            // names of the packages to hash
-	sequences *sequences          // of Data
-	scratch   string              // see pyproc.OpenRequest
+	record    *parts.Record // of a stream that was opened before
+	isApart   bool          // see parts.Record
+	imports   []string      // names of the packages to hash
+	sequences *sequences    // of Data
+	scratch   string        // see pyproc.OpenRequest
+	replay    replayFiles
 	access    sandbox.Access      // to the project and the environment
 	redactor  *printable.Redactor // of Secrets
 }

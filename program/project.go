@@ -35,10 +35,11 @@ func (p *Program) setUpProject(ctx context.Context) error {
 		}
 	}
 	var err error
-	if p.folders, err = openFolders(o); err == nil {
-		p.releases = append(p.releases, p.folders.close)
+	if p.folders, err = openFolders(o); err != nil {
+		return err
 	}
-	return err
+	p.releases = append(p.releases, p.folders.close)
+	return p.protectFiles()
 }
 
 // unpackProject gives each opened program its own copy, which it may change.

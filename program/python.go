@@ -58,6 +58,7 @@ func startPython(o *Options) (*pyproc.Process, error) {
 		}
 	}
 	if d := o.Debug; d != nil {
+		in.Access.Variables = append(in.Access.Variables, o.replay.variables...)
 		in.Terminal = &pyproc.Terminal{Input: d.Input, Output: d.Output}
 	}
 	return pyproc.Start(o.processConfig(), in)

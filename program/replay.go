@@ -62,6 +62,27 @@ func (g *gradients) ExamineExamples(ctx context.Context, step ringleader.Step, s
 	return examples, nil
 }
 
+// OmitExamples implements training.Omitter.
+func (g *gradients) OmitExamples(ctx context.Context, step ringleader.Step, s ringleader.Shard) (training.Omissions, error) {
+	var o training.Omissions
+	request, err := g.prepareExamination(ctx, opEncode, step, s)
+	if err != nil || request == nil {
+		return o, err
+	}
+	var answer struct{ Whole, Without []uint64 } // bits of float64
+	err = g.executor.compute(ctx, pyproc.OmitExamplesRequest(*request), &answer, pyproc.CallOptions{})
+	if err != nil {
+		return o, asTrainingError(err)
+	}
+	for _, bits := range answer.Whole {
+		o.Whole = append(o.Whole, math.Float64frombits(bits))
+	}
+	for _, bits := range answer.Without {
+		o.Without = append(o.Without, math.Float64frombits(bits))
+	}
+	return o, nil
+}
+
 // prepareExamination is prepareShard for a request that may fail, and that no process repeats.
 func (g *gradients) prepareExamination(ctx context.Context, op shardOp, step ringleader.Step, s ringleader.Shard) (*pyproc.ShardRequest, error) {
 	request, err := g.source.prepareShard(ctx, op, step, s)

@@ -27,3 +27,15 @@ type Example struct {
 	BadGradient bool    // its gradient has NaN or infinity
 	Error       string  // that the program has raised for it
 }
+
+// Omitter is an Examiner for examples that depend on their batch, as with batch normalization.
+type Omitter interface {
+	// OmitExamples computes a shard without each of its examples in turn, with dropout turned off.
+	OmitExamples(ctx context.Context, step ringleader.Step, s ringleader.Shard) (Omissions, error)
+}
+
+// Omissions holds mean losses of one shard. A loss that cannot be computed is NaN.
+type Omissions struct {
+	Whole   []float64 // of all examples: first with the step's seed, then with a few others
+	Without []float64 // without one example, in the order of ExamineExamples
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/cmd/ringleader/internal/debugging"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -23,6 +24,8 @@ type explainFlags struct {
 	shard, top int
 	set        []string
 	json       string
+	save       string
+	writable   []string
 }
 
 func runsExplain() *cobra.Command {
@@ -32,11 +35,14 @@ func runsExplain() *cobra.Command {
 		Long: `
 The command replays the run on this machine, from its nearest earlier checkpoint or from
 its start. For the step, it shows each shard's loss and gradient norm, the tensors with
-the largest gradients, and the examples of the worst shard, ranked by their own loss.
+the largest gradients, and the examples of the worst shard, ranked by their effect on
+its loss.
 
 Each replayed step is compared with the run's curves. If one differs, as it does on
-changed data, or if the run has no such step, the exit code is 3. Nothing in the run's
-store changes.
+changed data, or if the run has no such step, the exit code is 3.
+
+Neither the run's store nor your files change. What the program writes goes to temporary
+copies. A write that cannot be diverted is refused, unless --allow-write covers it.
 
 The run must have a program or a script. --set is for settings that do not change the
 job, such as how.python and how.secrets.`,
@@ -47,6 +53,8 @@ job, such as how.python and how.secrets.`,
 	f.Int64Var(&e.step, "step", 0, "STEP: the step to explain (default: where the job diverged, or else its largest spike)")
 	f.IntVar(&e.shard, "shard", 0, "N: rank the examples of this shard (default: the worst)")
 	f.IntVar(&e.top, "top", 5, "N: tensors and examples to print; the JSON has all")
+	f.StringVar(&e.save, "save", "", "DIR: store the state before the step as a checkpoint, and print the command that forks from it")
+	f.StringArrayVar(&e.writable, "allow-write", nil, "PATH: let the program change this file or folder; can be repeated")
 	addSetFlag(cmd, &e.set)
 	addProgramsFlag(cmd)
 	addJSONFlag(cmd, &e.json)
@@ -69,7 +77,7 @@ func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
 	if err != nil {
 		return err
 	}
-	question := debugging.Question{Run: run, Failure: found.job.GetReason(), Step: ringleader.Step(e.step)}
+	question := debugging.Question{Run: run, Failure: found.job.GetReason(), Step: ringleader.Step(e.step), Save: e.save, Version: version}
 	if cmd.Flags().Changed("shard") {
 		if e.shard < 0 || e.shard >= spec.What.Shards {
 			return exitcode.With(exitcode.Usage, fmt.Errorf("--shard %d: allowed: 0..%d", e.shard, spec.What.Shards-1))
@@ -77,6 +85,10 @@ func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
 		question.Shard = new(ringleader.Shard(e.shard))
 	}
 
+	confinement, err := e.confineWrites(cmd.ErrOrStderr())
+	if err != nil {
+		return err
+	}
 	temporary, err := os.MkdirTemp("", "ringleader-explain")
 	if err != nil {
 		return err
@@ -89,7 +101,7 @@ func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
 	show, stop := showStages(cmd)
 	s := debugging.Session{
 		Opener: found.opener, Job: spec, Cache: filepath.Join(temporary, "cache"), Notes: &printable.Writer{To: show},
-		Debug: program.Debug{Input: os.Stdin, Output: os.Stderr, ReplayFolder: written},
+		Debug: program.Debug{Input: os.Stdin, Output: os.Stderr, ReplayFolder: written, Confinement: confinement},
 	}
 	explanation, err := s.Explain(cmd.Context(), question)
 	stop()
@@ -97,6 +109,25 @@ func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
 		return err
 	}
 	return writeResult(cmd, e.json, explanation, func(w io.Writer) error { return explanation.Print(w, e.top) })
+}
+
+// confineWrites checks --allow-write, and warns if the kernel cannot protect the other files.
+func (e *explainFlags) confineWrites(warn io.Writer) (*program.Confinement, error) {
+	confinement := &program.Confinement{}
+	for _, given := range e.writable {
+		if _, err := os.Stat(given); err != nil {
+			return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--allow-write: %w; expected an existing file or folder", err))
+		}
+		path, err := filepath.Abs(given)
+		if err != nil {
+			return nil, err
+		}
+		confinement.Writable = append(confinement.Writable, path)
+	}
+	if err := sandbox.Check(); err != nil {
+		fmt.Fprintln(warn, "warning: the program's native code and child processes can change your files, because", err)
+	}
+	return confinement, nil
 }
 
 // adaptJob returns a run's job as this machine replays it.

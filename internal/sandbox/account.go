@@ -84,17 +84,20 @@ func (a account) setNames(environment []string) []string {
 
 // startUnconfined starts a command with the user's own home. A user without one gets a temporary
 // home.
-func (a account) startUnconfined(cmd *exec.Cmd) (tree *Tree, err error) {
+func (a account) startUnconfined(cmd *exec.Cmd, access Access) (tree *Tree, err error) {
 	release := func() {}
 	if !a.canUse(lookUp(cmd.Env, "HOME")) {
 		// Most programs need no home, so they start without one if it cannot be made.
 		if home, failed := scratch.CreateTemp("ringleader-home"); failed == nil {
 			release = func() { _ = home.Remove() } // the next process removes what stays
 			cmd.Env = append(cmd.Env, "HOME="+home.Path)
+			access.Write = append([]string{home.Path}, access.Write...)
 			err = a.chownTree(home.Path)
 		}
 	}
-	if err == nil {
+	if err == nil && access.WritesNothingElse {
+		tree, err = startReadOnly(cmd, a, access)
+	} else if err == nil {
 		tree, err = startTree(cmd, a)
 	}
 	if err != nil {

@@ -63,7 +63,11 @@ func buildRuleset(abi int, hidden *hiddenSet, allowed []string, access Access) (
 		return nil, errors.New("the kernel offers no Landlock")
 	}
 	r.file = os.NewFile(uintptr(fd), "ruleset")
-	errs := []error{r.allow("/", allRights)}
+	everywhere := uint64(allRights)
+	if access.WritesNothingElse {
+		everywhere = readRights | ll.AccessFSResolveUnix
+	}
+	errs := []error{r.allow("/", everywhere)}
 	for _, path := range allowed {
 		if err := r.allow(resolve(path), allRights); !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)

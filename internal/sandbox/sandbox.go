@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"sync"
 )
@@ -79,6 +80,9 @@ func (s *Sandbox) Hide(path string) {
 type Access struct {
 	Read  []string // to read and execute
 	Write []string // to change too
+	// WritesNothingElse leaves a command of Unconfined only Write and the devices to change. It has
+	// no effect if Check returns an error.
+	WritesNothingElse bool
 	// The command also gets these variables, NAME=VALUE, although they may be secret.
 	Variables []string
 }
@@ -95,7 +99,7 @@ func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (*Tree, error) {
 	}
 	cmd.Env = who.setNames(append(slices.DeleteFunc(cmd.Environ(), IsSecret), access.Variables...))
 	if !s.private {
-		return who.startUnconfined(cmd)
+		return who.startUnconfined(cmd, access)
 	}
 	own, err := s.createFolder()
 	if err != nil {
@@ -114,6 +118,27 @@ func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (*Tree, error) {
 	}
 	tree.removeHome = release
 	return tree, nil
+}
+
+// startReadOnly starts a command with Access.WritesNothingElse.
+func startReadOnly(cmd *exec.Cmd, who account, access Access) (*Tree, error) {
+	abi, err := findABI()
+	if err != nil {
+		return startTree(cmd, who)
+	}
+	allowed := []string{"/dev", "/proc", SharedMemory} // CUDA names its threads through /proc
+	if output, ok := cmd.Stderr.(*os.File); ok {
+		// To open /dev/stderr is to open the file behind it.
+		if path, err := filepath.EvalSymlinks(output.Name()); err == nil {
+			allowed = append(allowed, path)
+		}
+	}
+	rules, err := buildRuleset(abi, newHiddenSet(nil), allowed, access)
+	if err != nil {
+		return nil, fmt.Errorf("confine the program: %w", err)
+	}
+	defer rules.Close()
+	return startConfined(cmd, who, rules)
 }
 
 // startIn starts a command whose home and temporary folder lie in the empty folder own.

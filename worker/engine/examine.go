@@ -87,3 +87,14 @@ func (e *Engine) ExamineExamples(ctx context.Context, s ringleader.Shard, backwa
 	defer device.Zero(l.ops, l.grad)
 	return examiner.ExamineExamples(ctx, e.step, s, backward)
 }
+
+// OmitExamples calls the method of training.Omitter for a shard that ExamineShards has visited.
+func (e *Engine) OmitExamples(ctx context.Context, s ringleader.Shard) (training.Omissions, error) {
+	l := e.lanes[0]
+	omitter, ok := l.gradients.(training.Omitter)
+	if !ok {
+		return training.Omissions{}, errNoExaminer
+	}
+	defer device.Zero(l.ops, l.grad)
+	return omitter.OmitExamples(ctx, e.step, s)
+}

@@ -4,7 +4,9 @@ package pyproc
 
 // DivertWritesRequest makes the interpreter and its forks write to copies of the user's files.
 type DivertWritesRequest struct {
-	Folder string `json:"folder"` // for the copies
+	Folder   string   `json:"folder"`   // for the copies
+	Writable []string `json:"writable"` // paths that are changed in place
+	Caches   []string `json:"caches"`   // folders in which only existing files are protected
 }
 
 // ExamineShardRequest is a GradientRequest that does not refuse a loss of NaN or infinity.
@@ -16,6 +18,10 @@ type ExamineExamplesRequest struct {
 	Backward bool `json:"backward"` // the answer must say which gradients are not finite
 }
 
+// OmitExamplesRequest computes a shard's loss without each of its examples in turn.
+type OmitExamplesRequest ShardRequest
+
+func (OmitExamplesRequest) Op() string    { return "omit_examples" }
 func (DivertWritesRequest) Op() string    { return "divert_writes" }
 func (ExamineShardRequest) Op() string    { return "examine_shard" }
 func (ExamineExamplesRequest) Op() string { return "examine_examples" }

@@ -43,8 +43,8 @@ func (t *trainer) examineStep(ctx context.Context, asked *ringleader.Shard, x *E
 		x.Tensors = sum.rankTensors()
 	}
 	candidates := slices.DeleteFunc(slices.Clone(x.Shards), func(s Shard) bool { return asked != nil && s.Shard != *asked })
-	if len(candidates) == 0 { // a joint loss has failed
-		return nil
+	if len(candidates) == 0 {
+		return t.examineJointFailure(ctx, asked, x)
 	}
 	worst := slices.MaxFunc(candidates, compareShards)
 	x.Shard = &worst.Shard
@@ -59,8 +59,46 @@ func (t *trainer) examineStep(ctx context.Context, asked *ringleader.Shard, x *E
 		return err
 	}
 	x.rankExamples(worst, examples)
-	if t.source.Model().Joint {
-		x.RankingNote = "with joint_loss, an example has no loss of its own"
+	switch {
+	case x.Ranking != rankingNone:
+	case t.source.Model().Joint:
+		x.RankingNote = jointNote
+	case len(examples) > 1:
+		return t.omitExamples(ctx, worst, x)
+	}
+	return nil
+}
+
+const jointNote = "with joint_loss, an example has no loss of its own"
+
+// examineJointFailure lists the shards of a step whose joint loss has failed, so that none has a
+// result. It chooses the first shard with an example whose encoding fails.
+func (t *trainer) examineJointFailure(ctx context.Context, asked *ringleader.Shard, x *Explanation) error {
+	x.Shards = nil
+	examplesOf := map[ringleader.Shard][]training.Example{}
+	for _, s := range t.work.Shards {
+		examples, err := t.ExamineExamples(ctx, s, false)
+		if err != nil && !training.IsJobError(err) {
+			return err
+		}
+		shard := Shard{Shard: s, Examples: len(examples)}
+		if err != nil {
+			shard.Error = err.Error()
+		}
+		for _, e := range examples {
+			shard.Error = cmp.Or(shard.Error, e.Error)
+		}
+		examplesOf[s] = examples
+		x.Shards = append(x.Shards, shard)
+	}
+	chosen := slices.MaxFunc(x.Shards, compareShards)
+	if asked != nil {
+		chosen = x.Shards[*asked]
+	}
+	x.Shard = &chosen.Shard
+	x.rankExamples(chosen, examplesOf[chosen.Shard])
+	if x.Ranking == rankingNone {
+		x.RankingNote = jointNote + ", and the cause may lie in any shard; --shard lists the others"
 	}
 	return nil
 }
@@ -94,7 +132,8 @@ func compareFlags(a, b bool) int {
 // sumTolerance is the relative error up to which the examples' losses add up to their shard's.
 const sumTolerance = 1e-3
 
-// rankExamples gives x the examples of a shard, and says how far their order can be trusted.
+// rankExamples gives x the examples of a shard, and ranks them if their own losses account for the
+// shard's. Otherwise it says why they do not.
 func (x *Explanation) rankExamples(shard Shard, examples []training.Example) {
 	var total, magnitude float64
 	var count, broken, raised int
@@ -138,21 +177,17 @@ func (x *Explanation) rankExamples(shard Shard, examples []training.Example) {
 	case isUniform:
 		x.RankingNote = "all examples have the same loss when they are alone, as with in-batch negatives"
 	case shard.isBroken():
-		x.Ranking = rankingApproximate
 		x.RankingNote = "the shard fails, but none of its examples fails alone"
 	default:
-		x.Ranking = rankingApproximate
 		x.RankingNote = fmt.Sprintf("the examples' mean loss is %s one by one, but %s as a batch, as happens with dropout or batch normalization",
 			meanOf(total, count), shard.Loss)
 	}
 	if x.Ranking == rankingNone {
 		return
 	}
-	// An example that fails alone comes first only if its shard fails too. Otherwise it has merely
-	// lacked its batch, and comes last.
 	slices.SortStableFunc(x.Examples, func(a, b Example) int {
 		return cmp.Or(
-			compareFlags(b.isBroken() == shard.isBroken(), a.isBroken() == shard.isBroken()),
+			compareFlags(b.isBroken(), a.isBroken()),
 			cmp.Compare(b.Loss.severity(), a.Loss.severity()),
 		)
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,6 +25,8 @@ type Question struct {
 	Failure string            // the error of the run's job, if the coordinators know one
 	Step    ringleader.Step   // counted from 1; 0: the divergence, or else the largest spike
 	Shard   *ringleader.Shard // whose examples are ranked; nil: the worst
+	Save    string            // a store for the state before the step; empty: none
+	Version string            // of this program, for that checkpoint
 }
 
 // Explain replays a run up to a step, and examines that step. It fails as soon as a step
@@ -38,6 +41,12 @@ func (s *Session) Explain(ctx context.Context, q Question) (*Explanation, error)
 	if err != nil {
 		return nil, err
 	}
+	if q.Save != "" {
+		if err := s.checkSaveTarget(ctx, q); err != nil {
+			return nil, fmt.Errorf("--save %s: %w", q.Save, err)
+		}
+	}
+	x.UsualLoss = findUsualLoss(recorded.losses, x.Step)
 	if x.Chosen == chosenAsSpike {
 		x.Noise = checkForNoise(recorded.losses, x.Step)
 	}
@@ -62,11 +71,24 @@ func (s *Session) Explain(ctx context.Context, q Question) (*Explanation, error)
 		hasLoaded = true
 		return s.replaySteps(ctx, t, q, recorded, x)
 	})
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errSave) && mayBeRefusedWrite(err.Error()) {
+		return nil, refuse("cannot replay the run: %w; %s", err, writeAdvice)
+	}
 	if err != nil && !hasLoaded && exitcode.Of(ctx, err) == exitcode.Failed {
 		return nil, backends.WithStoreCode(fmt.Errorf("cannot replay the run: %w", err))
 	}
 	return x, err
 }
+
+const writeAdvice = "a replay may not change your files, and native code does not see its temporary copies; " +
+	"if the program has to write to that path, pass --allow-write with its folder"
+
+// mayBeRefusedWrite recognizes how libraries and child programs report a write that Landlock has
+// refused, or a file that exists only as a copy. The kernel tells only the writer.
+var mayBeRefusedWrite = regexp.MustCompile(`(?i)permission ?(denied|error)|errno\W*13\b|read-?only (database|file)|` +
+	`(unable|failed) to (open|create)|cannot be opened|CalledProcessError|no such file|directory .* does not exist`).MatchString
+
+var errSave = errors.New("--save")
 
 // unchangedStore lets a program read what its workers have stored, such as the list of a stream's
 // parts, and discards what it writes.
@@ -136,8 +158,15 @@ func (s *Session) beginBefore(ctx context.Context, run *backends.Replayable, rec
 func (s *Session) replaySteps(ctx context.Context, t *trainer, q Question, recorded *record, x *Explanation) error {
 	cause := s.compareSurroundings(ctx, t, q.Run)
 	var got outcome
+	var before *checkpoints.State
 	for step := x.FromStep + 1; step <= x.Step; step++ {
 		progress.Report(ctx, "replaying steps", int(step-x.FromStep-1), x.ReplayedSteps)
+		var err error
+		if step == x.Step && q.Save != "" { // a job that resumes makes the validation itself
+			if before, err = t.Snapshot(nil); err != nil {
+				return err
+			}
+		}
 		if t.IsValidationDue() {
 			if _, err := t.Validate(ctx, t.group); err != nil {
 				return err
@@ -148,12 +177,14 @@ func (s *Session) replaySteps(ctx context.Context, t *trainer, q Question, recor
 				return fmt.Errorf("examine step %d: %w", step, err)
 			}
 		}
-		var err error
 		got, err = t.replayStep(ctx)
 		if err != nil {
 			return err
 		}
 		if difference := recorded.findDifference(step, got); difference != "" {
+			if mayBeRefusedWrite(got.failure) {
+				return errors.New(got.failure)
+			}
 			return refuse("the replay differs from the run at step %d: %s; %s", step, difference, cause)
 		}
 		if got.failure != "" && step < x.Step {
@@ -163,7 +194,6 @@ func (s *Session) replaySteps(ctx context.Context, t *trainer, q Question, recor
 	x.Loss = got.loss
 	x.GradientNorm = got.norm
 	x.Failure = got.failure
-	x.UsualLoss = findUsualLoss(recorded.losses, x.Step)
 	if x.Step == recorded.failedStep {
 		x.RecordedFailure = recorded.failure
 		// A worker appends whether it has stored the last good state.
@@ -172,6 +202,15 @@ func (s *Session) replaySteps(ctx context.Context, t *trainer, q Question, recor
 		x.RecordedLoss = findValue(recorded.losses, x.Step)
 		x.Verified = x.Loss != nil && x.RecordedLoss != nil
 	}
+	if before == nil {
+		return nil
+	}
+	saved, err := s.saveState(ctx, t, q, before)
+	if err != nil {
+		return backends.WithStoreCode(fmt.Errorf("%w %s: %w", errSave, q.Save, err))
+	}
+	x.Saved = saved
+	x.ForkCommand = formatForkCommand(&s.Job, q.Save)
 	return nil
 }
 

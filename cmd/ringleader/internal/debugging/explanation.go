@@ -36,6 +36,9 @@ type Explanation struct {
 	Ranking     string            `json:"ranking"`
 	RankingNote string            `json:"ranking_note,omitempty"` // why the ranking is not exact
 	Examples    []Example         `json:"examples"`
+
+	Saved       string `json:"saved,omitempty"` // the checkpoint of the state before the step
+	ForkCommand string `json:"fork_command,omitempty"`
 }
 
 // The values of Explanation.Chosen.
@@ -48,7 +51,7 @@ const (
 // The values of Explanation.Ranking.
 const (
 	rankingExact       = "exact"       // the examples' losses account for the shard's
-	rankingApproximate = "approximate" // an example has another loss alone than in its batch
+	rankingApproximate = "approximate" // the examples are ordered by Example.LossWithout
 	rankingNone        = "none"        // the examples are in the order of the batch
 )
 
@@ -76,6 +79,7 @@ type Example struct {
 	Row               *int64  `json:"row,omitempty"`
 	Count             int     `json:"count"`
 	Loss              *Number `json:"loss"`
+	LossWithout       *Number `json:"loss_without,omitempty"` // of the rest of its shard
 	NonFiniteGradient bool    `json:"non_finite_gradient,omitempty"`
 	Error             string  `json:"error,omitempty"`
 }
@@ -150,6 +154,7 @@ func (x *Explanation) Print(out io.Writer, top int) error {
 		fmt.Fprintf(w, "%s\t%s\n", printable.Escape(t.Name), t.GradientNorm)
 	}
 	x.printExamples(w, top)
+	x.printNextStep(w)
 	return w.Flush()
 }
 
@@ -189,7 +194,11 @@ func (x *Explanation) printExamples(w io.Writer, top int) {
 	if x.Shard == nil {
 		return
 	}
-	fmt.Fprintf(w, "\nEXAMPLE OF SHARD %d\tLOSS\n", *x.Shard)
+	columns := "LOSS"
+	if x.Ranking == rankingApproximate {
+		columns = "LOSS ALONE\tSHARD'S LOSS WITHOUT IT"
+	}
+	fmt.Fprintf(w, "\nEXAMPLE OF SHARD %d\t%s\n", *x.Shard, columns)
 	for _, e := range x.Examples[:min(top, len(x.Examples))] {
 		switch {
 		case e.Key != "":
@@ -199,14 +208,18 @@ func (x *Explanation) printExamples(w io.Writer, top int) {
 		default:
 			fmt.Fprintf(w, "row %d of %s\t%s", *e.Row, printable.Escape(e.Part), e.Loss)
 		}
-		if e.NonFiniteGradient {
+		if x.Ranking == rankingApproximate {
+			fmt.Fprintf(w, "\t%s", e.LossWithout)
+		} else if e.NonFiniteGradient {
 			fmt.Fprint(w, " (NaN or infinity in its gradient)")
 		} else if e.Error != "" && x.Ranking != rankingNone {
 			fmt.Fprintf(w, " (%s)", printable.Escape(e.Error))
 		}
 		fmt.Fprintln(w)
 	}
-	if more := len(x.Examples) - top; more > 0 {
+	if more := len(x.Examples) - top; more > 0 && x.Ranking == rankingNone {
+		fmt.Fprintf(w, "and %d more, which --top %d lists\n", more, len(x.Examples))
+	} else if more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
 	switch x.Ranking {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/internal/stats"
 )
 
 const (
@@ -35,16 +36,9 @@ type Spike struct {
 	UsualLoss *Number         `json:"usual_loss"`
 }
 
-// medianOf returns the median of at least one value.
-func medianOf(values []float64) float64 {
-	sorted := slices.Clone(values)
-	slices.Sort(sorted)
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
-}
-
 // medianBefore returns the median of the losses that precede the one at index i > 0.
 func medianBefore(losses []float64, i int) float64 {
-	return medianOf(losses[max(0, i-spikeWindow):i])
+	return stats.Median(losses[max(0, i-spikeWindow):i])
 }
 
 // measureRise returns how far the loss at index i > 0 exceeds the preceding ones.
@@ -62,7 +56,7 @@ func measureUsualChange(losses []float64, i int) float64 {
 		changes = append(changes, math.Abs(losses[j+1]-losses[j]))
 	}
 	rounding := math.Abs(losses[i]) * lossResolution
-	return max(medianOf(changes), rounding)
+	return max(stats.Median(changes), rounding)
 }
 
 // findUsualLoss returns the median loss of the steps before one, or nil if none is recorded.

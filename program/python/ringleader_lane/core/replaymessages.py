@@ -9,6 +9,8 @@ from .messages import ShardRequest
 
 class DivertWritesRequest(TypedDict):
     folder: str
+    writable: list[str]
+    caches: list[str]
 
 
 class ExamineExamplesRequest(ShardRequest):
@@ -29,3 +31,10 @@ class ExaminedExample(TypedDict, total=False):
 
 class ExaminedExamples(TypedDict):
     examples: list[ExaminedExample]
+
+
+class Omissions(TypedDict):
+    """See training.Omissions. The numbers are the bits of float64."""
+
+    whole: list[int]
+    without: list[int]

@@ -40,7 +40,7 @@ from ..core.messages import (
     StartRequest,
     UpdateRequest,
 )
-from ..core.replaymessages import ExaminedExamples, ExamineExamplesRequest
+from ..core.replaymessages import ExaminedExamples, ExamineExamplesRequest, Omissions
 from ..core.seeds import seed_libraries
 from ..core.streammessages import Recounted, RecountRequest, Surveyed, SurveyRequest
 from ..core.tensorfile import write_file
@@ -167,6 +167,12 @@ class Lane(Offloading):
 
         self._follow([request], gradient)
         return {"examples": examine_examples(self.program, request)}
+
+    def omit_examples(self, request: ShardRequest, gradient: int) -> Omissions:
+        from ..checks.examples import omit_examples
+
+        self._follow([request], gradient)
+        return omit_examples(self.program, request)
 
     def _follow(self, shards: list[ShardRequest], gradient: int) -> None:
         expand_indices(*shards)

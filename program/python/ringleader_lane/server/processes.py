@@ -86,7 +86,7 @@ class Opener:
     def divert_writes(self, request: DivertWritesRequest) -> Empty:
         from ..usercode.diversion import divert_writes
 
-        divert_writes(request["folder"])
+        divert_writes(request["folder"], request["writable"], request["caches"])
         return {}
 
     def debug(self, request: DebugRequest) -> Empty:

@@ -1,7 +1,8 @@
 """Keeps a replay from overwriting what the run's callbacks have written, such as a best model.
 
-Hooks have to run in a replay, because they may change the weights. So their writes go to copies in
-a temporary folder. This is no sandbox: native code and other programs reach the real files.
+Hooks have to run in a replay, because they may change the weights. So the functions that take a
+path are patched to use an Overlay. Other native code and child programs see the real files, and
+Landlock refuses their writes: see program/replayfiles.go.
 """
 
 from __future__ import annotations
@@ -9,129 +10,285 @@ from __future__ import annotations
 import builtins
 import contextlib
 import functools
-import hashlib
 import io
 import os
 import shutil
 import sys
-import tempfile
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from types import ModuleType
 from typing import Any
 
-from ..core.patching import replace_attributes
-from .ownership import find_caller
+from ..core.patching import AfterImport, Patches, replace_attributes
+from .overlay import Overlay, Place
 
 PATCHES = contextlib.ExitStack()  # never closed: the patches last as long as the process
+MAX_DATABASE = 256 << 20  # bytes; a larger SQLite file is not copied, and can only be read
+
+Function = Callable[..., Any]
+Path = str | bytes | os.PathLike[str]
+Arguments = dict[str, Any]  # of one call, by name
+Rule = Callable[[Path, Arguments], Path]  # returns the path that a call uses instead
 
 
-def is_called_by_user() -> bool:
-    """Looks at the caller of a patch, also through a thin layer such as pathlib or numpy.save."""
-    with contextlib.suppress(ValueError):  # the stack has ended
-        for depth in (3, 4, 5):  # beyond find_target and the patch
-            if find_caller(depth).is_users():
-                return True
-    return False
+def is_path(value: object) -> bool:
+    """Is false for descriptors and open files."""
+    return isinstance(value, (str, bytes, os.PathLike)) and bool(os.fspath(value))
 
 
-class Diversion:
-    """Maps paths to their copies. The folder holds all of its state, so forks share it."""
+def imitate(plain: Function, patch: Function) -> Function:
+    """Like a builtin, the result never becomes a bound method."""
+    wrapper = functools.update_wrapper(functools.partial(patch), plain, updated=())
+    for functions in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):
+        if plain in functions:
+            functions.add(wrapper)
+    return wrapper
 
-    def __init__(self, folder: str) -> None:
-        self.folder = folder
-        self.began = os.stat(folder).st_ctime_ns
-        self.temporary = os.path.realpath(tempfile.gettempdir()) + "/"
-        self.is_loading = True
 
-    def name_copy(self, path: Any) -> str:
-        name = hashlib.sha256(os.fsencode(os.path.realpath(path))).hexdigest()
-        return os.path.join(self.folder, name)
+class Entry(os.PathLike[str]):
+    """An os.DirEntry of a folder in which the replay has changed something."""
 
-    def is_older(self, path: Any) -> bool:
-        """Tells whether a file, or one in a folder, was last changed before the replay."""
-        if os.path.isdir(path) and not os.path.islink(path):
-            return any(self.is_older(os.path.join(path, name)) for name in os.listdir(path))
-        return os.path.exists(path) and os.stat(path).st_ctime_ns < self.began
+    def __init__(self, folder: str, name: str) -> None:
+        self.name = name
+        self.path = os.path.join(folder, name)
 
-    def find_source(self, path: Any) -> Any:
-        """Returns the file to read in place of path, which may also be an open file."""
-        if isinstance(path, (str, bytes, os.PathLike)) and os.path.exists(self.name_copy(path)):
-            return self.name_copy(path)
-        return path
+    def __fspath__(self) -> str:
+        return self.path
 
-    def find_target(self, path: Any) -> Any:
-        """Returns the file to write in place of path, which may also be an open file."""
-        if not isinstance(path, (str, bytes, os.PathLike)):
+    def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
+        return os.stat(self.path, follow_symlinks=follow_symlinks)
+
+    def inode(self) -> int:
+        return os.lstat(self.path).st_ino
+
+    def is_dir(self, *, follow_symlinks: bool = True) -> bool:
+        return os.path.isdir(self.path) and (follow_symlinks or not self.is_symlink())
+
+    def is_file(self, *, follow_symlinks: bool = True) -> bool:
+        return os.path.isfile(self.path) and (follow_symlinks or not self.is_symlink())
+
+    def is_symlink(self) -> bool:
+        return os.path.islink(self.path)
+
+    def is_junction(self) -> bool:
+        return False
+
+
+class Entries(Iterator[Entry], contextlib.ExitStack):
+    """What os.scandir returns: an iterator that can be closed, or used in a with statement."""
+
+    def __init__(self, folder: str, names: list[str]) -> None:
+        super().__init__()
+        self.entries = (Entry(folder, name) for name in names)
+
+    def __next__(self) -> Entry:
+        return next(self.entries)
+
+
+class Diversion(threading.local):
+    """Makes the patches. They step aside while their own thread is inside the overlay."""
+
+    def __init__(self, overlay: Overlay) -> None:
+        self.overlay = overlay
+        self.is_suspended = False
+
+    @contextlib.contextmanager
+    def suspend_patches(self) -> Iterator[None]:
+        self.is_suspended = True
+        try:
+            yield
+        finally:
+            self.is_suspended = False
+
+    def find_place(self, path: Path, folder: int | None, follow: bool) -> Place:
+        start = "" if folder is None else os.readlink(f"/proc/self/fd/{folder}")
+        return self.overlay.find_place(os.path.join(start, os.fsdecode(path)), follow)
+
+    def for_reading(self, path: Path, call: Arguments) -> Path:
+        if not self.overlay.has_changes():
             return path
-        real = os.fsdecode(os.path.realpath(path))
-        if os.path.exists(path):
-            is_diverted = os.path.isfile(path) and self.is_older(path)
-        else:
-            # Native code may read prepared data, temporary files and the caches of libraries.
-            is_needed = self.is_loading or real.startswith(self.temporary)
-            is_diverted = not is_needed and is_called_by_user()
-        if is_diverted and not real.startswith(("/proc/", "/sys/")):
-            return self.name_copy(path)
-        return self.find_source(path)
+        follow = call.get("follow_symlinks", True)
+        current = self.find_place(path, call.get("dir_fd"), follow).find_current()
+        # The program's own spelling shows in errors, and in the name of an open file.
+        return path if current == os.path.realpath(os.fsdecode(path)) else current
 
-    def wrap_open(self, plain: Callable[..., Any]) -> Callable[..., Any]:
-        def open_file(file: Any, mode: str = "r", *arguments: Any, **options: Any) -> Any:
-            if not set(mode) & set("wax+"):
-                return plain(self.find_source(file), mode, *arguments, **options)
-            target = self.find_target(file)
-            is_first_write = target is not file and not os.path.exists(target)
-            if is_first_write and "w" not in mode and os.path.exists(file):
-                with plain(file, "rb") as original, plain(target, "wb") as copy:
-                    shutil.copyfileobj(original, copy)
-            return plain(target, mode, *arguments, **options)
+    def for_reading_link(self, path: Path, call: Arguments) -> Path:
+        return self.for_reading(path, {**call, "follow_symlinks": False})
 
-        return functools.partial(open_file)  # like a builtin, it never becomes a bound method
+    def for_replacing(self, path: Path, call: Arguments) -> Path:
+        return self.overlay.find_target(self.find_place(path, call.get("dir_fd"), True), keep=False)
 
-    def wrap_remove(self, plain: Callable[..., None]) -> Callable[..., None]:
-        def remove(path: Any, *arguments: Any, **options: Any) -> None:
-            if options.get("dir_fd") is not None:
-                plain(path, *arguments, **options)
-            elif not self.is_older(path):
-                plain(self.find_source(path), *arguments, **options)
+    def for_changing(self, path: Path, call: Arguments) -> Path:
+        place = self.find_place(path, call.get("dir_fd"), call.get("follow_symlinks", True))
+        return self.overlay.find_target(place, keep=True)
 
-        return functools.update_wrapper(functools.partial(remove), plain)
+    def for_creating(self, path: Path, call: Arguments) -> Path:
+        return self.overlay.find_new(self.find_place(path, call.get("dir_fd"), False))
 
-    def wrap_rename(self, plain: Callable[..., None]) -> Callable[..., None]:
-        def rename(src: Any, dst: Any, **options: Any) -> None:
-            source = self.find_source(src)
-            is_diverted = source is not src or self.is_older(src) or self.is_older(dst)
-            if is_diverted and os.path.isfile(source) and not options:
-                shutil.copyfile(source, self.name_copy(dst))
-                os.remove(src)
-            else:
-                plain(src, dst, **options)
+    def for_mode(self, path: Path, call: Arguments) -> Path:
+        if call.get("opener"):  # it calls os.open
+            return path
+        mode = call.get("mode", "r")
+        if "x" in mode:
+            return self.for_creating(path, call)
+        if "w" in mode:
+            return self.for_replacing(path, call)
+        if "a" in mode or "+" in mode:
+            return self.for_changing(path, call)
+        return self.for_reading(path, call)
 
-        return functools.partial(rename)
+    def for_flags(self, path: Path, call: Arguments) -> Path:
+        flags = call.get("flags", 0)
+        if flags & os.O_CREAT and flags & os.O_EXCL:
+            return self.for_creating(path, call)
+        if flags & (os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC):
+            return self.for_changing(path, call)
+        return self.for_reading(path, call)
 
-    def end_loading(self) -> None:
-        """Runs in each fork. torch.save opens its file in C++, so it needs a patch of its own."""
-        self.is_loading = False
-        torch = sys.modules.get("torch")
-        if torch is None:
+    def for_database(self, path: Path, call: Arguments) -> Path:
+        name = os.fsdecode(path)
+        is_large = os.path.isfile(name) and os.path.getsize(name) > MAX_DATABASE
+        if is_large or name.startswith((":memory:", "file:")):
+            return path
+        place = self.overlay.find_place(name)
+        if place.find_current() == place.original:  # its log may hold the newest rows
+            self.for_changing(place.original + "-wal", call)
+        return self.for_changing(path, call)
+
+    def divert_paths(self, owner: object, name: str, /, **rules: Rule | None) -> None:
+        """Patches a function. `rules` names its first parameters in order; None is for no path."""
+        plain = vars(owner).get(name)
+        if plain is None:  # in this version of the library
             return
-        plain = torch.save
 
-        def save(obj: Any, f: Any, *arguments: Any, **options: Any) -> None:
-            plain(obj, self.find_target(f), *arguments, **options)
+        def patch(*arguments: object, **options: object) -> object:
+            if self.is_suspended:
+                return plain(*arguments, **options)
+            positional = list(arguments)
+            call: Arguments = dict(zip(rules, arguments, strict=False)) | options
+            for i, (parameter, rule) in enumerate(rules.items()):
+                if rule is None or not is_path(call.get(parameter)):
+                    continue
+                with self.suspend_patches():
+                    path = rule(call[parameter], call)
+                if i < len(positional):
+                    positional[i] = path
+                else:
+                    options[parameter] = path
+            return plain(*positional, **options)
 
-        PATCHES.enter_context(replace_attributes(torch, save=save))
+        PATCHES.enter_context(replace_attributes(owner, **{name: imitate(plain, patch)}))
+
+    def wrap_remove(self, plain: Function, remove_place: Callable[[Place], None]) -> Function:
+        def remove(path: Path, *, dir_fd: int | None = None) -> None:
+            if self.is_suspended or not is_path(path):
+                plain(path, dir_fd=dir_fd)
+                return
+            with self.suspend_patches():
+                remove_place(self.find_place(path, dir_fd, False))
+
+        return imitate(plain, remove)
+
+    def wrap_rmtree(self, plain: Function) -> Function:
+        def rmtree(
+            path: Path, *arguments: object, dir_fd: int | None = None, **options: object
+        ) -> None:
+            if not self.is_suspended and is_path(path):
+                with self.suspend_patches():
+                    place = self.find_place(path, dir_fd, False)
+                    if os.path.isdir(place.find_current()):
+                        self.overlay.remove_tree(place)
+                        return
+            plain(path, *arguments, dir_fd=dir_fd, **options)
+
+        return functools.update_wrapper(functools.partial(rmtree), plain)
+
+    def wrap_rename(self, plain: Function) -> Function:
+        def rename(src: Path, dst: Path, **folders: int | None) -> None:
+            if self.is_suspended:
+                plain(src, dst, **folders)
+                return
+            with self.suspend_patches():
+                source = self.find_place(src, folders.get("src_dir_fd"), False)
+                target = self.find_place(dst, folders.get("dst_dir_fd"), False)
+                self.overlay.rename_tree(source, target)
+
+        return imitate(plain, rename)
+
+    def wrap_listing(
+        self, plain: Function, present: Callable[[str, list[str]], object]
+    ) -> Function:
+        def list_folder(path: Path | int | None = ".") -> object:
+            if self.is_suspended or not isinstance(path, (str, os.PathLike)) or not path:
+                return plain(path)
+            with self.suspend_patches():
+                place = self.find_place(path, None, True)
+                if self.for_reading(path, {}) is path and not os.path.isdir(place.copy):
+                    return plain(path)
+                return present(os.fspath(path), place.list_names())
+
+        return imitate(plain, list_folder)
+
+    def patch_python(self) -> None:
+        for module in (builtins, io):
+            self.divert_paths(module, "open", file=self.for_mode, mode=None)
+        self.divert_paths(os, "open", path=self.for_flags, flags=None)
+        for name in ("stat", "statvfs", "access", "chdir", "listxattr", "getxattr"):
+            self.divert_paths(os, name, path=self.for_reading)
+        for name in ("lstat", "readlink"):
+            self.divert_paths(os, name, path=self.for_reading_link)
+        for name in ("chmod", "chown", "utime", "truncate", "setxattr", "removexattr"):
+            self.divert_paths(os, name, path=self.for_changing)
+        self.divert_paths(os, "mkdir", path=self.for_creating)
+        self.divert_paths(os, "symlink", src=None, dst=self.for_creating)
+        self.divert_paths(os, "link", src=self.for_changing, dst=self.for_creating)
+        replacements = {
+            "remove": self.wrap_remove(os.remove, self.overlay.remove_file),
+            "unlink": self.wrap_remove(os.unlink, self.overlay.remove_file),
+            "rmdir": self.wrap_remove(os.rmdir, self.overlay.remove_folder),
+            "rename": self.wrap_rename(os.rename),
+            "replace": self.wrap_rename(os.replace),
+            "listdir": self.wrap_listing(os.listdir, lambda _, names: names),
+            "scandir": self.wrap_listing(os.scandir, Entries),
+        }
+        PATCHES.enter_context(replace_attributes(os, **replacements))
+        PATCHES.enter_context(replace_attributes(shutil, rmtree=self.wrap_rmtree(shutil.rmtree)))
+
+    def patch_safetensors(self, module: object) -> None:
+        self.divert_paths(module, "serialize_file", tensor_dict=None, filename=self.for_replacing)
+        self.divert_paths(module, "safe_open", filename=self.for_reading)
+
+    def patch_libraries(self) -> None:
+        """Patches functions that open their files in native code, once they are imported."""
+        divert = self.divert_paths
+        write = self.for_replacing
+        patches: Patches = {
+            "safetensors": self.patch_safetensors,
+            "torch.serialization": lambda m: divert(m, "save", obj=None, f=write),
+            "torch.jit._script": lambda m: self.divert_method(
+                m.RecursiveScriptModule, "save", f=write
+            ),
+            "tokenizers": self.patch_tokenizers,
+            "pyarrow": lambda m: divert(m, "memory_map", path=self.for_mode, mode=None),
+            "sqlite3.dbapi2": lambda m: divert(m, "connect", database=self.for_database),
+            "bz2": lambda m: divert(m, "_builtin_open", file=self.for_mode, mode=None),
+        }
+        for name in patches.keys() & sys.modules.keys():
+            patches[name](sys.modules[name])
+        sys.meta_path.insert(0, AfterImport(patches))
+
+    def patch_tokenizers(self, module: ModuleType) -> None:
+        self.divert_method(module.Tokenizer, "save", path=self.for_replacing)
+        self.divert_paths(module.Tokenizer, "from_file", path=self.for_reading)
+
+    def divert_method(self, owner: type, name: str, /, **rules: Rule | None) -> None:
+        self.divert_paths(owner, name, self=None, **rules)
+        if name in vars(owner):
+            setattr(owner, name, functools.partialmethod(vars(owner)[name]))
 
 
-def divert_writes(folder: str) -> None:
+def divert_writes(folder: str, writable: Iterable[str], caches: Iterable[str]) -> None:
     """Patches this process and its forks. The folder must be new."""
-    diversion = Diversion(folder)
-    open_file = diversion.wrap_open(open)
-    remove = diversion.wrap_remove(os.remove)
-    rename = diversion.wrap_rename(os.replace)
-    for patch in (
-        replace_attributes(builtins, open=open_file),
-        replace_attributes(io, open=open_file),
-        replace_attributes(os, remove=remove, unlink=remove, rename=rename, replace=rename),
-        replace_attributes(shutil, rmtree=diversion.wrap_remove(shutil.rmtree)),
-    ):
-        PATCHES.enter_context(patch)
-    os.register_at_fork(after_in_child=diversion.end_loading)
+    diversion = Diversion(Overlay(folder, writable, caches))
+    diversion.patch_python()
+    diversion.patch_libraries()
