@@ -4,9 +4,7 @@
 package backends
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -17,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/s3"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
@@ -66,7 +65,7 @@ type Opener struct {
 	// MoreRelayed has further stores like Relayed.
 	MoreRelayed []checkpoints.Store
 
-	follower *follower // see Following
+	follower *runstore.Follower // see Following
 	// pinModel replaces the part of PinData that opens the program or the data set. Tests set it.
 	pinModel func(context.Context, *job.Spec) (model.Trainable, error)
 }
@@ -147,15 +146,7 @@ func (o Opener) openS3(ctx context.Context, storeURL string) (checkpoints.Store,
 
 // WithStoreCode attaches an exit code to an error of a store or of its content: Unreachable if the
 // store did not answer, else Input.
-func WithStoreCode(err error) error {
-	switch {
-	case errors.Is(err, context.Canceled):
-		return exitcode.With(exitcode.Interrupted, err)
-	case errors.Is(err, checkpoints.ErrUnavailable):
-		return exitcode.With(exitcode.Unreachable, err)
-	}
-	return exitcode.With(exitcode.Input, err)
-}
+func WithStoreCode(err error) error { return runstore.WithStoreCode(err) }
 
 // IsLocal tells whether a store URL names a directory of this machine.
 func IsLocal(storeURL string) bool { return !place.IsS3(storeURL) }
@@ -184,22 +175,7 @@ func LocalPath(storeURL string) (string, error) {
 
 // FindPlace returns the place of a store, which several URLs may name: the path without symbolic
 // links, as this machine sees it, or the URL in S3.
-func FindPlace(storeURL string) string {
-	p, _ := place.FromHere(storeURL) // a URL that names no place stays as it is
-	return cmp.Or(p.Resolve().String(), storeURL)
-}
-
-// splitURL splits a path or URL at its last slash.
-func splitURL(storeURL string) (parent, name string) {
-	i := strings.LastIndexByte(storeURL, '/')
-	if i < 0 {
-		return ".", storeURL
-	}
-	if i == 0 {
-		return "/", storeURL[1:]
-	}
-	return storeURL[:i], storeURL[i+1:]
-}
+func FindPlace(storeURL string) string { return runstore.FindPlace(storeURL) }
 
 // JoinURL appends a name to a path or URL.
 func JoinURL(parent, name string) string { return parent + "/" + name }

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -142,7 +143,7 @@ func TestURLs(t *testing.T) {
 		}
 	}
 	for url, want := range map[string][2]string{"a": {".", "a"}, "/a": {"/", "a"}, "a/b": {"a", "b"}, "s3://b/c": {"s3://b", "c"}} {
-		if parent, name := splitURL(url); parent != want[0] || name != want[1] {
+		if parent, name := runstore.SplitURL(url); parent != want[0] || name != want[1] {
 			t.Errorf("splitURL(%q) is %q, %q, want %q", url, parent, name, want)
 		}
 	}

@@ -1,7 +1,6 @@
 package backends
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -28,38 +28,17 @@ type Replayable struct {
 // FindReplayable is FindRun for a replay. A directory means the last run that it has begun, even if
 // only an earlier one has checkpoints. named is the job that the user has named, or nil.
 func (o Opener) FindReplayable(ctx context.Context, runURL string, named *rpcpb.JobInfo, warn io.Writer) (*Replayable, error) {
-	trained := readTrainedAt(runURL)
-	choiceWarnings := warn
-	if trained != nil || named.GetRun() != 0 {
-		choiceWarnings = nil // the choice is made below
-	}
-	found, err := o.FindRun(ctx, runURL, choiceWarnings)
+	found, err := o.Names().Resolve(ctx, runstore.Request{Name: runURL, Job: named, Purpose: runstore.ToReplay, Warn: warn})
 	if err != nil {
 		return nil, err
 	}
 	r := &Replayable{Store: found.Store, Number: found.Number}
-	run := found.run
 	submitted := named.GetSpec()
-	switch {
-	case named.GetRun() != 0:
-		r.Number = int(named.Run)
-		run = nil
-		for _, other := range found.catalog.Runs {
-			// A run without a checkpoint leaves its number to the next one.
-			isOtherJob := other.Origin != nil && other.Origin.Job != "" && other.Origin.Job != named.JobDigest
-			if other.Number() == r.Number && !isOtherJob {
-				run = cmp.Or(run, other)
-			}
-		}
-	case trained != nil:
-		r.Number = trained[0].number()
+	if trained := runstore.ReadTrained(runURL); trained != nil && named.GetRun() == 0 {
 		r.Origin = &trained[0].Origin
-		run = trained[0].findIn(found.catalog)
-		dir, _ := LocalPath(runURL) // readTrainedAt has read it
-		submitted = []byte(readText(dir, RunJob))
+		submitted = runstore.ReadJobFile(runURL)
 	}
-	if run != nil {
-		r.Number = run.Number()
+	if run := found.Run; run != nil {
 		r.Origin = run.Origin
 		r.IsComplete = run.IsComplete()
 		for _, c := range run.Checkpoints {

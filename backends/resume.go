@@ -33,11 +33,16 @@ type Resume struct {
 // another job is an error unless fork is set. If the job ends at the checkpoint, warn says that
 // nothing is left to train. An empty runURL gives the zero Resume.
 func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fork bool, warn io.Writer) (Resume, error) {
+	return o.findResume(ctx, spec, StartRequest{Resume: runURL, Fork: fork, Store: o.OwnStore}, warn)
+}
+
+func (o Opener) findResume(ctx context.Context, spec job.Spec, r StartRequest, warn io.Writer) (Resume, error) {
+	runURL := r.Resume
+	fork := r.Fork
 	if runURL == "" {
 		return Resume{}, nil
 	}
-	o.OwnStore = cmp.Or(o.OwnStore, spec.How.Store)
-	c, err := o.VerifyCheckpoint(ctx, runURL, warn)
+	c, err := o.readCheckpoint(ctx, toResume(runURL, cmp.Or(r.Store, spec.How.Store), warn), false)
 	if err != nil {
 		return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 	}

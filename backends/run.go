@@ -9,13 +9,16 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Names in the directory of a local run.
 const (
-	RunStore = "store"    // the checkpoints, unless the job has a how.store
-	RunJob   = "job.json" // the job in canonical form
+	RunStore   = runstore.RunStore   // the checkpoints, unless the job has a how.store
+	RunJob     = runstore.RunJob     // the job in canonical form
+	RunNumber  = runstore.RunNumber  // the number of its last run
+	RunHistory = runstore.RunHistory // all runs that it has trained
 )
 
 // Checkpoint is a loaded checkpoint.
@@ -33,16 +36,16 @@ type Checkpoint struct {
 // LoadCheckpoint loads one checkpoint, or the newest good checkpoint of a run. Newer, damaged
 // checkpoints of the run are named on warn.
 func (o Opener) LoadCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
-	return o.readCheckpoint(ctx, runURL, warn, true)
+	return o.readCheckpoint(ctx, o.newRequest(runURL, warn), true)
 }
 
 // VerifyCheckpoint is like LoadCheckpoint, but needs no memory for the state, and leaves it out.
 func (o Opener) VerifyCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
-	return o.readCheckpoint(ctx, runURL, warn, false)
+	return o.readCheckpoint(ctx, o.newRequest(runURL, warn), false)
 }
 
-func (o Opener) readCheckpoint(ctx context.Context, runURL string, warn io.Writer, keep bool) (*Checkpoint, error) {
-	return o.readNamed(ctx, runURL, warn, func(store checkpoints.Store, c *Checkpoint) (err error) {
+func (o Opener) readCheckpoint(ctx context.Context, q runstore.Request, keep bool) (*Checkpoint, error) {
+	return o.readNamed(ctx, q, func(store checkpoints.Store, c *Checkpoint) (err error) {
 		if keep {
 			c.State, c.Manifest, err = checkpoints.Load(ctx, store, c.dir)
 		} else if problems := checkpoints.Verify(ctx, store, c.dir); len(problems) > 0 {

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 )
@@ -50,9 +51,8 @@ func isGone(err error) bool {
 // pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
 // data, and stores its place and state digest in the job. It returns notes for the user.
 func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (notes []string, err error) {
-	o.OwnStore = "" // a source of weights is not resumed
 	var skipped strings.Builder
-	c, err := o.LoadCheckpoint(ctx, followLink(w.Start.From), &skipped)
+	c, err := o.readCheckpoint(ctx, runstore.Request{Name: runstore.FollowLink(w.Start.From), Warn: &skipped}, true)
 	if err != nil {
 		return nil, err
 	}
@@ -100,23 +100,21 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (n
 	return append(notes, weights.Notes...), nil
 }
 
-// followLink returns the target of a place that is a symbolic link, because a link such as
-// "current" soon names another run. Links among the folders above stay, since other machines may
-// have them with other targets.
-func followLink(place string) string {
-	path, err := LocalPath(place)
+// noteUnfinished returns a note if a source is the result of a how.stop_at, or a checkpoint of a
+// run that has not completed.
+func (o Opener) noteUnfinished(ctx context.Context, source *Checkpoint) []string {
+	step := source.Manifest.Step
+	origin, _ := o.ReadOrigin(ctx, source.URL)
+	if origin == nil || origin.End != nil && origin.End.Complete {
+		return nil
+	}
+	r, err := o.FindRun(ctx, source.URL, nil)
 	if err != nil {
-		return place
+		return nil
 	}
-	target, err := os.Readlink(path)
-	if err != nil {
-		return place
+	defer r.Store.Close()
+	if origin.End == nil && (r.named.Run == nil || r.named.Run.IsComplete()) {
+		return nil
 	}
-	if filepath.IsAbs(target) {
-		return target
-	}
-	if !filepath.IsLocal(target) { // .. starts at the real folder
-		return FindPlace(path)
-	}
-	return filepath.Join(filepath.Dir(path), target)
+	return []string{fmt.Sprintf("the source has not finished training: the job starts from its step %d, %s", step, printable.Escape(source.URL))}
 }

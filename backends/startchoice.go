@@ -41,7 +41,7 @@ type Attempt struct {
 	Store string
 	Run   int // see checkpoints.Origin
 
-	trained *trainedRun // nil: only Run is known
+	trained *runstore.Trained // nil: only Run is known
 }
 
 // Start says where a job starts.
@@ -55,12 +55,11 @@ type Start struct {
 
 // ChooseStart decides where an opened job starts. warn is as in FindResume.
 func (o Opener) ChooseStart(ctx context.Context, spec job.Spec, r StartRequest, warn io.Writer) (Start, error) {
-	o.OwnStore = r.Store
 	s, err := o.surveyStore(ctx, spec, r)
 	if err != nil {
 		return Start{}, err
 	}
-	return o.followRule(ctx, spec, s, func() (Resume, error) { return o.FindResume(ctx, spec, s.Resume, s.Fork, warn) })
+	return o.followRule(ctx, spec, s, func() (Resume, error) { return o.findResume(ctx, spec, s.StartRequest, warn) })
 }
 
 // OpenAtStart combines PinData and ChooseStart. They depend on each other: a job that continues
@@ -68,7 +67,6 @@ func (o Opener) ChooseStart(ctx context.Context, spec job.Spec, r StartRequest, 
 // its sources. An error of PinData is an *OpenError. The start is zero if only a worker can
 // complete the job.
 func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest, warn io.Writer) (model.Trainable, Start, error) {
-	o.OwnStore = r.Store
 	s, err := o.surveyStore(ctx, *spec, r)
 	if err != nil {
 		return nil, Start{}, err
@@ -80,13 +78,13 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 	m, err := o.openAsContinuation(ctx, spec, s)
 	if m == nil && err == nil {
 		if err = r.Missing; err == nil {
-			m, err = o.openResuming(ctx, spec, s.Resume, s.Fork)
+			m, err = o.openResuming(ctx, spec, s.StartRequest)
 		}
 	}
 	if err != nil || spec.What.DataDigest == "" {
 		return m, Start{}, err
 	}
-	start, err := o.followRule(ctx, *spec, s, func() (Resume, error) { return o.FindResume(ctx, *spec, s.Resume, s.Fork, warn) })
+	start, err := o.followRule(ctx, *spec, s, func() (Resume, error) { return o.findResume(ctx, *spec, s.StartRequest, warn) })
 	return m, start, err
 }
 
@@ -96,8 +94,10 @@ type OpenError struct{ Err error }
 func (e *OpenError) Error() string { return e.Err.Error() }
 func (e *OpenError) Unwrap() error { return e.Err }
 
-func (o Opener) openResuming(ctx context.Context, spec *job.Spec, run string, fork bool) (model.Trainable, error) {
-	o.Resumed, o.Forks = run, fork
+func (o Opener) openResuming(ctx context.Context, spec *job.Spec, r StartRequest) (model.Trainable, error) {
+	o.Resumed = r.Resume
+	o.Forks = r.Fork
+	o.OwnStore = r.Store
 	m, err := o.PinData(ctx, spec)
 	if err != nil {
 		return nil, &OpenError{err}
@@ -122,7 +122,7 @@ func (o Opener) openAsContinuation(ctx context.Context, spec *job.Spec, s *surve
 		if w.Start.From != "" && w.Start.State == "" && c.origin != nil && c.origin.StartFrom == s.StartName {
 			w.Start = c.what.Start
 		}
-		m, err := o.openResuming(ctx, &opened, c.url, false)
+		m, err := o.openResuming(ctx, &opened, StartRequest{Resume: c.url, Store: s.Store})
 		dependsOnRun := w.Program.Stream || w.Program.Environment != "" || c.what.Start.From != "" || s.Missing != nil
 		if dependsOnRun && !s.isOfDirectory(c) && (err != nil || w.DataDigest != "" && decideStart(opened, &s.situation).from == nil) {
 			return nil, ctx.Err()
@@ -231,7 +231,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 // movesAmongOthers reports whether a change of how.store takes the run of c into a store that has
 // only other runs. It needs a new number there.
 func (s *situation) movesAmongOthers(c *storedCheckpoint) bool {
-	if _, isInStore := locateInStore(c.url, s.Store); isInStore {
+	if _, isInStore := runstore.LocateInStore(c.url, s.Store); isInStore {
 		return false
 	}
 	hasOthers := false
@@ -273,7 +273,7 @@ func (s *situation) findResumed(resumed Resume) *storedCheckpoint {
 // listBestOfResults returns the steps of the best checkpoints of the jobs that have succeeded in
 // the run of c.
 func (o Opener) listBestOfResults(ctx context.Context, c *storedCheckpoint) ([]int64, error) {
-	storeURL, _ := splitURL(c.url)
+	storeURL, _ := runstore.SplitURL(c.url)
 	store, err := o.OpenStore(ctx, storeURL)
 	if err != nil {
 		return nil, err

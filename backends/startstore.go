@@ -42,14 +42,14 @@ func (o Opener) readStored(ctx context.Context, url string, limit time.Duration,
 	if err != nil {
 		return false, WithStoreCode(err)
 	}
-	hasAny = slices.ContainsFunc(catalog.Listed, isCommitted)
+	hasAny = slices.ContainsFunc(catalog.Listed, func(f checkpoints.Found) bool { return f.Committed })
 	described, err := describeAll(ctx, store, catalog, limit)
 	if err != nil {
 		return hasAny, WithStoreCode(err)
 	}
 	var trained *runstore.Run // by the request's directory
 	if a := s.Attempt; a != nil {
-		trained = cmp.Or(a.trained, &trainedRun{Origin: checkpoints.Origin{Run: a.Run}, OnlyNumber: true}).findIn(catalog)
+		trained = cmp.Or(a.trained, &runstore.Trained{Origin: checkpoints.Origin{Run: a.Run}, OnlyNumber: true}).FindIn(catalog)
 	}
 	if err := s.checkDenied(catalog, trained); err != nil {
 		return hasAny, err
@@ -133,7 +133,7 @@ func describeStored(ctx context.Context, store checkpoints.Store, f checkpoints.
 // checkDenied returns an error if the job may have to continue from a checkpoint that the store
 // denies. trained is the run of the request's directory, or nil.
 func (s *survey) checkDenied(catalog *runstore.Catalog, trained *runstore.Run) error {
-	_, namesCheckpoint := locateInStore(s.Resume, s.Store)
+	_, namesCheckpoint := runstore.LocateInStore(s.Resume, s.Store)
 	if s.FromScratch || namesCheckpoint && s.Attempt == nil || len(catalog.Checkpoints) == 0 {
 		return nil
 	}

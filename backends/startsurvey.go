@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -51,7 +51,7 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 	slices.SortStableFunc(s.stored, func(a, b storedCheckpoint) int {
 		return cmp.Or(cmp.Compare(b.origin.RunNumber(), a.origin.RunNumber()), cmp.Compare(b.step, a.step))
 	})
-	isStore, isInStore := locateInStore(r.Resume, r.Store)
+	isStore, isInStore := runstore.LocateInStore(r.Resume, r.Store)
 	if s.namesStore = isStore || isInStore; isStore && isEmpty && !r.Fork && !o.Impatient {
 		s.notes = append(s.notes, fmt.Sprintf("--resume %s names the job's own store, which has no checkpoint yet, so the job starts at step 0", r.ResumeName))
 		s.Resume, s.namesStore = "", false
@@ -60,7 +60,6 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 		s.ResumeName, s.Fork = "", false
 	}
 	if len(s.stored) > 0 {
-		o.OwnStore = "" // it may be the source of what.start
 		s.resumed, s.started = o.peekSource(ctx, s.Resume), o.peekSource(ctx, spec.What.Start.From)
 	}
 	return s, nil
@@ -83,26 +82,12 @@ func (o Opener) HasRunFrom(ctx context.Context, spec job.Spec, names job.StartNa
 	})
 }
 
-// locateInStore tells whether a name stands for a store, or for one of its checkpoints.
-func locateInStore(name, storeURL string) (isStore, isCheckpoint bool) {
-	if name == "" || storeURL == "" {
-		return false, false
-	}
-	if IsLocal(name) {
-		found, _ := locateRun(strings.TrimRight(name, "/")) // a new store does not exist yet
-		name = cmp.Or(found, name)
-	}
-	name, storeURL = FindPlace(name), FindPlace(storeURL)
-	parent, dir := splitURL(name)
-	return name == storeURL, checkpoints.IsDir(dir) && FindPlace(parent) == storeURL
-}
-
 // peekSource returns the checkpoint that a name stands for, or the zero Source.
 func (o Opener) peekSource(ctx context.Context, name string) checkpoints.Source {
 	if name == "" {
 		return checkpoints.Source{}
 	}
-	c, err := o.readNamed(ctx, name, io.Discard, func(store checkpoints.Store, c *Checkpoint) (err error) {
+	c, err := o.readNamed(ctx, runstore.Request{Name: name}, func(store checkpoints.Store, c *Checkpoint) (err error) {
 		c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, c.dir)
 		return err
 	})

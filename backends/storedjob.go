@@ -22,10 +22,9 @@ import (
 // directory.
 func (o Opener) ReadStoredJob(ctx context.Context, set []string, r StartRequest) (_ job.Spec, notes []string, _ error) {
 	run := r.Resume
-	o.OwnStore = r.Store
-	c, err := o.PeekCheckpoint(ctx, run)
+	c, err := o.PeekResumed(ctx, run, r.Store)
 	if r.Store != "" {
-		own, _ := o.PeekCheckpoint(ctx, r.Store) // surveyStore reports a store's errors
+		own, _ := o.PeekResumed(ctx, r.Store, r.Store) // surveyStore reports a store's errors
 		if c == nil || own != nil && o.isReplaced(ctx, c, own, r) {
 			c = own
 		}

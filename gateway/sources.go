@@ -10,9 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -58,10 +57,8 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 	if name == "" || place.IsAbsolute(name) {
 		return name, nil
 	}
-	run, isBest := strings.CutSuffix(name, "/"+api.BestName)
-	run, step, isStep := api.CutStep(run)
-	id, dir := client.SplitName(run)
-	j, err := s.Get(ctx, id)
+	parsed := runname.Parse(name)
+	j, err := s.Get(ctx, parsed.Run)
 	if status.Code(err) == codes.NotFound {
 		b.missing = cmp.Or(b.missing, refuseValue(field, name, "the id or key of a job, or "+sharedPlaces))
 		return strings.TrimRight(b.spec.How.Store, "/") + "/" + unknownSource, nil
@@ -73,21 +70,17 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 		return "", fmt.Errorf("%s: %w", field, err)
 	}
 	defer store.Close()
-	if isBest {
-		if dir, err = api.DescribeJob(j).FindBest(); err != nil {
-			return "", refuseValue(field, name, "a job with a best checkpoint: "+err.Error())
-		}
-		dir = "/" + dir
-	} else if isStep {
-		recorded := client.FindCheckpoint(j, step)
-		if recorded == nil {
-			return "", refuseValue(field, name, "a step of which the job has a checkpoint")
-		}
-		dir = "/" + recorded.Directory
-	} else if dir == "" {
+	if parsed.Kind == runname.Newest {
 		source := &rpcpb.Source{Run: store.URL()}
 		source.Checkpoint, err = s.ChooseCheckpoint(ctx, b.key, source.Run, j.Id)
 		b.sources = append(b.sources, source)
+		return store.URL(), err
 	}
-	return store.URL() + dir, err
+	dir, err := parsed.LookUp(j)
+	if err != nil && parsed.Kind == runname.ByScore {
+		return "", refuseValue(field, name, "a job with a best checkpoint: "+err.Error())
+	} else if err != nil {
+		return "", refuseValue(field, name, "a step of which the job has a checkpoint")
+	}
+	return store.URL() + "/" + dir, nil
 }

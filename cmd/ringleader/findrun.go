@@ -18,7 +18,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/cluster"
@@ -27,6 +26,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -96,6 +97,10 @@ func (r foundRun) findNewest() (string, error) {
 	return "", exitcode.With(exitcode.Input, fmt.Errorf("job %s is %s, and has no checkpoint on record", r.job.Id, api.StateName(r.job.State)))
 }
 
+func (r foundRun) newRequest() runstore.Request {
+	return runstore.Request{Name: r.url, Job: r.job, Warn: stderr}
+}
+
 // isRelayed reports whether this machine reads the run through the coordinators.
 func (r foundRun) isRelayed() bool { return r.opener.Relayed != nil }
 
@@ -114,12 +119,26 @@ const (
 // findRun finds the run with a name. That is a URL, a path, or the id or key of a job, which the
 // directory of a checkpoint may follow. A folder that is a run comes before a key.
 func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
-	if parent, isBest := strings.CutSuffix(name, "/"+api.BestName); isBest {
-		return c.findBest(ctx, parent)
+	parsed := runname.Parse(name)
+	if !parsed.NeedsLookup() || parsed.Kind == runname.ByStep && mayExist(ctx, name, parsed.Run) {
+		return c.findPlace(ctx, name)
 	}
-	if parent, step, isStep := api.CutStep(name); isStep && !mayExist(ctx, name, parent) {
-		return c.findStep(ctx, parent, step)
+	run, err := c.findExistingRun(ctx, parsed.Run)
+	if err != nil {
+		return run, err
 	}
+	run.url += parsed.Suffix
+	run.url, err = run.opener.Names().Expand(ctx, run.newRequest())
+	if err == nil && run.job != nil && parsed.Kind == runname.ByScore {
+		if j := api.DescribeJob(run.job); j.LacksBest() {
+			printNotes(stderr, []string{printable.Escape(formatBest(j))})
+		}
+	}
+	return run, err
+}
+
+// findPlace decides whether a name is a path or a job's, and replaces a job by its store.
+func (c *connection) findPlace(ctx context.Context, name string) (foundRun, error) {
 	run := foundRun{url: name, opener: opener}
 	if name == "" || place.IsAbsolute(name) {
 		return run, nil
@@ -156,62 +175,6 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	warnOfNamesake(c.dialed, j, name)
 	run, err = c.reachStore(ctx, j)
 	run.url += dir
-	return run, err
-}
-
-// findBest is findRun for the best checkpoint of a run.
-func (c *connection) findBest(ctx context.Context, name string) (foundRun, error) {
-	run, err := c.findExistingRun(ctx, name)
-	if err != nil {
-		return run, err
-	}
-	if run.job != nil {
-		j := api.DescribeJob(run.job)
-		dir, err := j.FindBest()
-		if err != nil {
-			return run, exitcode.With(exitcode.Input, err)
-		}
-		if j.LacksBest() {
-			printNotes(stderr, []string{printable.Escape(formatBest(j))})
-		}
-		run.url = backends.JoinURL(run.url, dir)
-		return run, nil
-	}
-	named, err := run.opener.FindRun(ctx, run.url, stderr)
-	if err != nil {
-		return run, err
-	}
-	defer named.Store.Close()
-	ranked, notes, err := named.ListBest(ctx)
-	if err != nil {
-		return run, err
-	}
-	printNotes(stderr, notes)
-	run.url = backends.JoinURL(named.Store.URL(), ranked[0].Dir)
-	return run, nil
-}
-
-// findStep is findRun for a step of a run, whose directory was given without its hash.
-func (c *connection) findStep(ctx context.Context, name string, step int64) (foundRun, error) {
-	run, err := c.findExistingRun(ctx, name)
-	if err != nil {
-		return run, err
-	}
-	if run.job != nil {
-		recorded := client.FindCheckpoint(run.job, step)
-		if recorded == nil {
-			return run, exitcode.With(exitcode.Input, fmt.Errorf("job %s has no checkpoint of step %d on record", run.job.Id, step))
-		}
-		run.url = backends.JoinURL(run.url, recorded.Directory)
-		return run, nil
-	}
-	named, err := run.opener.FindRun(ctx, run.url, nil)
-	if err != nil {
-		return run, err
-	}
-	defer named.Store.Close()
-	dir, err := named.FindStep(ringleader.Step(step))
-	run.url = backends.JoinURL(named.Store.URL(), dir)
 	return run, err
 }
 
@@ -288,7 +251,7 @@ func (c *connection) reachStore(ctx context.Context, j *rpcpb.JobInfo) (foundRun
 	}
 	ctx, cancel := context.WithTimeout(ctx, refusedLimit)
 	defer cancel()
-	if _, err := countFiles(ctx, spec.How.Store); err != nil {
+	if _, err := opener.Names().CountFiles(ctx, spec.How.Store); err != nil {
 		return run, exitcode.WithStatus(fmt.Errorf("%w; this machine cannot read the store itself: %w", refusal, err))
 	}
 	if status.Code(refusal) == codes.PermissionDenied {
@@ -305,28 +268,17 @@ func (c *connection) findsFiles(ctx context.Context, storeURL string) bool {
 	}
 	limited, cancel := context.WithTimeout(ctx, directLimit)
 	defer cancel()
-	files, _ := countFiles(limited, storeURL) // 0 after an error
+	files, _ := opener.Names().CountFiles(limited, storeURL) // 0 after an error
 	c.slow.Store(limited.Err() != nil && ctx.Err() == nil)
 	return files > 0
-}
-
-// countFiles returns the number of files that this machine finds in the store of a run.
-func countFiles(ctx context.Context, storeURL string) (int, error) {
-	store, _, err := opener.OpenRun(ctx, storeURL)
-	if err != nil {
-		return 0, err
-	}
-	defer store.Close()
-	files, err := store.List(ctx, "")
-	return len(files), err
 }
 
 // mayExist reports whether a place has files, or lies where this machine cannot tell and a worker
 // may. A copy of a checkpoint can have any name.
 func mayExist(ctx context.Context, name, parent string) bool {
-	if files, _ := countFiles(ctx, name); files > 0 {
+	if files, _ := opener.Names().CountFiles(ctx, name); files > 0 {
 		return true
 	}
-	files, _ := countFiles(ctx, parent)
+	files, _ := opener.Names().CountFiles(ctx, parent)
 	return files == 0 && place.IsAbsolute(name)
 }

@@ -49,7 +49,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 			printLine := chooseLineFormat(cmd.OutOrStdout(), asJSON)
 			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
 			if !allRuns {
-				reader.Run = run.chooseLogged(cmd.Context())
+				reader.Run = run.opener.Names().FindLogged(cmd.Context(), run.newRequest())
 			}
 			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }
 			err = runlog.Follow(cmd.Context(), readNew, hasEnded, func(lines []runlog.Line) error {
@@ -115,21 +115,4 @@ func (c *connection) followJob(ctx context.Context, followed *rpcpb.JobInfo, w i
 		}
 		return j.EndedMs != 0, nil
 	}
-}
-
-// chooseLogged returns the number of the run whose log a name means, or 0 for all runs. A directory
-// means its last run even if that has no checkpoint, since only the log says why.
-func (r foundRun) chooseLogged(ctx context.Context) int {
-	if r.job != nil {
-		return int(r.job.Run)
-	}
-	if last := backends.FindLastTrained(r.url); last != 0 {
-		return last
-	}
-	named, err := r.opener.FindRun(ctx, r.url, stderr)
-	if err != nil {
-		return 0 // reading the log reports it
-	}
-	defer named.Store.Close()
-	return named.Number
 }

@@ -21,9 +21,7 @@ func (r *runFlags) findTrained(ctx context.Context) (*backends.Checkpoint, error
 	if l.Resume == "" || l.Fork {
 		return nil, nil
 	}
-	resuming := opener
-	resuming.OwnStore = backends.FindAssignedStore(r.set)
-	c, err := resuming.PeekCheckpoint(ctx, l.Resume)
+	c, err := opener.PeekResumed(ctx, l.Resume, backends.FindAssignedStore(r.set))
 	if err != nil {
 		return nil, nil // opening the job reports that, unless an earlier attempt continues
 	}

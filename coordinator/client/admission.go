@@ -3,13 +3,12 @@ package client
 import (
 	"context"
 	"path"
-	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -49,19 +48,14 @@ func askAdmission[Q, A any](
 // FindCheckpoint returns the checkpoint in the record of a job at a step, or its newest one if the
 // step is negative, or nil. The job's store may also have the checkpoints of other jobs.
 func FindCheckpoint(j *rpcpb.JobInfo, step int64) *rpcpb.CheckpointInfo {
-	for _, c := range slices.Backward(j.GetCheckpoints()) {
-		if step < 0 || c.Step == step {
-			return c
-		}
-	}
-	return nil
+	return runname.FindRecorded(j, step)
 }
 
 // SplitName splits a name such as JOB/step-00000300-1234abcd into the id or key of a job, and the
 // directory of a checkpoint with its slash. The directory may be empty.
 func SplitName(name string) (job, directory string) {
-	if parent := path.Dir(name); checkpoints.IsDir(name) && parent != "." {
-		return parent, "/" + path.Base(name)
+	if n := runname.Parse(name); n.Kind == runname.ByDirectory && path.Clean(n.Run) != "." {
+		return path.Clean(n.Run), n.Suffix
 	}
 	return name, ""
 }

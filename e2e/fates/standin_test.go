@@ -95,6 +95,7 @@ func (c *cell) finishRanked() {
 	if strings.Contains(eventsOf(c.job), "unranked") {
 		c.Error("a step is named as unranked")
 	}
+	//lint:ignore SA1019 the store has no name here
 	if dir, _, err := backends.FindBest(c.Context(), c.store); err != nil || dir != c.job.Best.GetDirectory() {
 		c.Errorf("the store's best checkpoint is %q, %v; want %v", dir, err, c.job.Best)
 	}

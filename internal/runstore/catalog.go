@@ -1,5 +1,6 @@
-// Package runstore sorts the checkpoints of a store into runs. Commands and workers take
-// checkpoints and scores from a Run, so none of them can mix two runs.
+// Package runstore sorts the checkpoints of a store into runs, and decides which run a name means.
+// Commands and workers take checkpoints and scores from a Run, so none of them can mix two runs.
+// Begin with Resolver.
 package runstore
 
 import (

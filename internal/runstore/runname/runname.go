@@ -1,0 +1,101 @@
+// Package runname parses the names of runs and checkpoints, and looks them up in a job's record.
+// It is the part of package runstore that needs no store, so coordinators can use it too.
+package runname
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// Best stands for the directory of a run's best checkpoint, as in RUN/step-best.
+const Best = "step-best"
+
+// Kind says which checkpoint of a run a name selects.
+type Kind int
+
+// The kinds of names.
+const (
+	Newest      Kind = iota // RUN
+	ByDirectory             // RUN/step-00000300-1234abcd
+	ByStep                  // RUN/step-00000300
+	ByScore                 // RUN/step-best
+)
+
+// Name is a parsed name.
+type Name struct {
+	Run    string // a path, a URL, or the id or key of a job
+	Suffix string // what follows Run, with its leading slash; empty for Newest
+	Kind   Kind
+	Step   int64 // for ByDirectory and ByStep
+}
+
+var syntax = regexp.MustCompile(`^(.+)(/step-(?:best|(\d{1,18})|(\d{8,18})-[0-9a-f]{8}))/*$`)
+
+// Parse splits a name. Any text without a known suffix names a whole run.
+func Parse(text string) Name {
+	match := syntax.FindStringSubmatch(text)
+	if match == nil {
+		return Name{Run: text}
+	}
+	n := Name{Run: match[1], Suffix: match[2], Kind: ByScore}
+	if digits := match[3]; digits != "" {
+		n.Kind = ByStep
+		n.Step, _ = strconv.ParseInt(digits, 10, 64) // 18 digits fit
+	}
+	if digits := match[4]; digits != "" {
+		n.Kind = ByDirectory
+		n.Step, _ = strconv.ParseInt(digits, 10, 64)
+	}
+	return n
+}
+
+// NeedsLookup reports whether the name selects a checkpoint without giving its directory.
+func (n Name) NeedsLookup() bool { return n.Kind == ByStep || n.Kind == ByScore }
+
+// LookUp returns the directory of the checkpoint that a name with a suffix selects in a job.
+func (n Name) LookUp(j *rpcpb.JobInfo) (dir string, _ error) {
+	switch n.Kind {
+	case ByScore:
+		return CheckBest(j.Id, j.Spec, j.Best.GetDirectory())
+	case ByStep:
+		if c := FindRecorded(j, n.Step); c != nil {
+			return c.Directory, nil
+		}
+		return "", fmt.Errorf("job %s has no checkpoint of step %d on record", j.Id, n.Step)
+	}
+	return strings.TrimPrefix(n.Suffix, "/"), nil
+}
+
+// FindRecorded returns the checkpoint that a job has recorded for a step, or nil. A negative step
+// selects the newest one.
+func FindRecorded(j *rpcpb.JobInfo, step int64) *rpcpb.CheckpointInfo {
+	for _, c := range slices.Backward(j.GetCheckpoints()) {
+		if step < 0 || c.Step == step {
+			return c
+		}
+	}
+	return nil
+}
+
+// CheckBest returns the directory that a job has recorded as its best. It fails if there is none,
+// or if the job does not name its metric.
+func CheckBest(id string, canonical []byte, recorded string) (dir string, _ error) {
+	spec, err := job.FromCanonical(canonical)
+	switch {
+	case err != nil:
+	case spec.GuessesBest():
+		err = job.ErrNoMetric
+	case recorded == "":
+		err = errors.New("none has an evaluation")
+	default:
+		return recorded, nil
+	}
+	return "", fmt.Errorf("find the best checkpoint of job %s: %w", id, err)
+}
