@@ -75,6 +75,12 @@ test-runs: build ## check the rules for runs on random commands, in memory and w
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_MINIO,minio.sh) && \
 		$(binary) go test ./e2e/releases -vet=off -count=1 -timeout 2h -run TestRulesOfRuns -sequences $(REAL_SEQUENCES)
 
+FAIL_EVERY ?= 1
+.PHONY: test-reads
+test-reads: build ## fail each S3 request of the commands that read a run (FAIL_EVERY=10: every tenth)
+	@$(pythons) && $(call provide,RINGLEADER_MINIO,minio.sh) && \
+		$(binary) go test ./e2e/releases -vet=off -count=1 -timeout 2h -v -parallel 4 -run TestEveryRead -fail-every $(FAIL_EVERY)
+
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
 .PHONY: chaos-planted
@@ -106,7 +112,7 @@ OTHER_SUITES := test-versions test-libraries test-latest test-onnx test-examples
 
 .PHONY: test-all
 test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
-test-all: test-runs test-trainers test-arguments test-pretrained test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
+test-all: test-runs test-reads test-trainers test-arguments test-pretrained test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These suites need root or a large download, and have not run: $(OTHER_SUITES)."
 
 pythons   = $(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh)

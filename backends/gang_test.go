@@ -1,11 +1,13 @@
 package backends_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
 	"path"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/internal/testkit/runmodel"
 	"github.com/ringleader-dev/ringleader/job"
@@ -102,6 +105,7 @@ func (g *gang) train() {
 		g.evaluate(st)
 		g.commit(st)
 	}
+	g.storeOutput()
 	if g.recordResult != nil {
 		g.recordResult(g.outcome.Final)
 	}
@@ -136,6 +140,17 @@ func (g *gang) evaluate(st *checkpoints.State) {
 	g.cluster.apply(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
 		JobId: g.id, Step: int64(st.Step), Score: score, Metric: &logpb.Metric{Name: "score"},
 	}}})
+}
+
+const outputName = "command.txt"
+
+func (g *gang) storeOutput() {
+	ctx := g.t.Context()
+	update, err := outputs.BeginUpdate(ctx, g.store, cmp.Or(g.origin, &checkpoints.Origin{}).Run, []string{outputName})
+	must(g.t, err)
+	text := strings.NewReader(g.outcome.Output)
+	must(g.t, outputs.Put(ctx, g.store, outputName, text, text.Size()))
+	must(g.t, update.Finish(ctx, map[string]int64{outputName: text.Size()}, nil))
 }
 
 func (g *gang) storeCurves() {

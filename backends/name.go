@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
 )
 
@@ -40,7 +41,7 @@ func toResume(name, ownStore string, warn io.Writer) runstore.Request {
 // checkpoint whatever it is called, and so is a link to one. dir is the checkpoint's directory in
 // the store, and empty for a run.
 func (o Opener) OpenRun(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
-	return o.Names().Locate(ctx, runURL)
+	return o.Names().Open(ctx, runstore.Request{Name: runURL})
 }
 
 // readNamed returns the first checkpoint of a name that read does not find damaged.
@@ -83,7 +84,11 @@ func (o Opener) ReadOrigin(ctx context.Context, checkpointURL string) (*checkpoi
 		return nil, err
 	}
 	defer store.Close()
-	origin, err := checkpoints.ReadOrigin(ctx, store, dir)
+	var origin *checkpoints.Origin
+	err = object.RetryDenied(ctx, func() error {
+		origin, err = checkpoints.ReadOrigin(ctx, store, dir)
+		return err
+	})
 	if checkpoints.IsDamage(err) || errors.Is(err, checkpoints.ErrDenied) {
 		return nil, nil
 	}

@@ -32,6 +32,7 @@ func (o Opener) FindRun(ctx context.Context, runURL string, warn io.Writer) (*Ru
 	if err != nil {
 		return nil, err
 	}
+	n.WarnOfDoubt(warn)
 	return newRun(n), nil
 }
 
@@ -48,7 +49,7 @@ func ListRun(ctx context.Context, store checkpoints.Store, dir string, warn io.W
 	if err != nil {
 		return nil, err
 	}
-	return r.Checkpoints, nil
+	return r.ListAll(), nil
 }
 
 // ListStored returns the complete checkpoints of all runs in the store, the named run's first. It

@@ -3,14 +3,17 @@ package backends_test
 import (
 	"errors"
 	"io"
+	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 	"github.com/ringleader-dev/ringleader/internal/testkit/runmodel"
 	"github.com/ringleader-dev/ringleader/job"
@@ -79,11 +82,8 @@ func TestUnreadableOrigins(t *testing.T) {
 		w.store.Set(second+"/"+checkpoints.OriginName, []byte("{"))
 		checkName(t, o, a, first)
 		checkName(t, o, b, second)
-		var warning strings.Builder
-		_, err := o.VerifyCheckpoint(t.Context(), storeURL, &warning)
-		if err != nil || !strings.Contains(warning.String(), second+" is newer") {
-			t.Errorf("the store: %v, with the warning %q", err, &warning)
-		}
+		checkName(t, o, storeURL, second+" is newer than "+first)
+		checkName(t, o, storeURL+"/"+second, second)
 	})
 }
 
@@ -139,4 +139,64 @@ func TestDirectoryOfAnEmptiedStore(t *testing.T) {
 			t.Errorf("the repeated command ends with %s, want %s", got, want)
 		}
 	})
+}
+
+// TestDamagedRunNamesTheEarlierOne: the error tells how to get the model that it has not taken.
+func TestDamagedRunNamesTheEarlierOne(t *testing.T) {
+	testWorld(t, func(t *testing.T, w *world) {
+		first := w.trainLabels(runmodel.Command{Name: "a"}, 0)
+		before := w.ListStored()
+		w.trainLabels(runmodel.Command{Name: "b"}, 1)
+		for _, dir := range w.ListStored() {
+			if !slices.Contains(before, dir) {
+				w.Damage(dir, "model-")
+			}
+		}
+		checkName(t, backends.Opener{Relayed: w.store}, storeURL, "run 1 instead, name "+storeURL+"/"+first[:len(first)-1])
+	})
+}
+
+// TestOriginsThatOnlyWarn: an old run's damage refuses nothing, and neither does a missing origin,
+// since old versions wrote none.
+func TestOriginsThatOnlyWarn(t *testing.T) {
+	testWorld(t, func(t *testing.T, w *world) {
+		first := w.trainLabels(runmodel.Command{Name: "a"}, 0)
+		second := w.trainLabels(runmodel.Command{Name: "b"}, 1)
+		third := w.trainLabels(runmodel.Command{Name: "c"}, 2)
+		w.Damage(first, checkpoints.OriginName)
+		must(t, w.store.Delete(t.Context(), third+"/"+checkpoints.OriginName))
+		var said strings.Builder
+		c, err := backends.Opener{Relayed: w.store}.VerifyCheckpoint(t.Context(), storeURL, &said)
+		must(t, err)
+		if path.Base(c.URL) != second || !strings.Contains(said.String(), first) || !strings.Contains(said.String(), third+" is newer") {
+			t.Errorf("the store stands for %s, with the warnings %q", c.URL, &said)
+		}
+	})
+}
+
+// TestArchivedCurves: step-best needs the curves of its own run, and of no other.
+func TestArchivedCurves(t *testing.T) {
+	testWorld(t, func(t *testing.T, w *world) {
+		w.trainLabels(runmodel.Command{Name: "a", KeepBest: 1}, 0)
+		archived, err := w.store.List(t.Context(), curves.Dir+"/")
+		must(t, err)
+		w.trainLabels(runmodel.Command{Name: "b", KeepBest: 1}, 1)
+		best := w.Resolve("b").Best
+		w.store.Inject(func(op mem.Op) (f mem.Fault) {
+			if slices.ContainsFunc(archived, func(file checkpoints.Info) bool { return file.Name == op.Name }) {
+				f.Err = checkpoints.ErrDenied
+			}
+			return f
+		})
+		o := backends.Opener{Relayed: w.store}
+		checkName(t, o, storeURL+"/step-best", best)
+		checkName(t, o, w.locate("a")+"/step-best", archived[0].Name)
+	})
+}
+
+func TestExportedFileIsNoRun(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "model.safetensors")
+	must(t, os.WriteFile(file, nil, 0o600))
+	checkName(t, backends.Opener{}, file, "checkpoint import")
+	checkName(t, backends.Opener{}, filepath.Dir(file), "checkpoint import")
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/jobdiff"
+	"github.com/ringleader-dev/ringleader/internal/object"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -46,19 +48,34 @@ func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringlead
 		return err
 	}
 	defer store.Close()
-	found, err := ListRun(ctx, store, "", nil)
+	named, err := runstore.Resolver{}.ResolveIn(ctx, store, "", runstore.Request{})
 	if err != nil {
 		return WithStoreCode(err)
 	}
-	for _, f := range found {
-		m, _, err := checkpoints.ReadManifest(ctx, store, f.Dir)
+	for i, f := range named.ListAll() {
+		c := &Checkpoint{storeURL: storeURL, dir: f.Dir}
+		read := func() (err error) {
+			if c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, f.Dir); err != nil {
+				return err
+			}
+			if what == nil || c.Manifest.Job == digest && what.Program.Files == "" {
+				return nil
+			}
+			if err = c.keepJobText(ctx, store); checkpoints.IsDamage(err) {
+				return nil // the manifest's digest decides
+			}
+			return err
+		}
+		err := read()
+		if i == 0 && err != nil { // the others may all be archived, and are not worth a wait
+			err = object.RetryDenied(ctx, read)
+		}
 		if checkpoints.IsDamage(err) || errors.Is(err, checkpoints.ErrDenied) {
 			continue // unfinished, damaged or archived: an older checkpoint decides
 		} else if err != nil {
 			return WithStoreCode(err)
 		}
-		c := &Checkpoint{Manifest: m, storeURL: storeURL, dir: f.Dir}
-		if m.Job != digest && !o.differsOnlyInStart(ctx, what, c) {
+		if m := c.Manifest; m.Job != digest && !o.differsOnlyInStart(ctx, what, c) {
 			changed := ""
 			if what != nil {
 				changed = o.describeDifference(ctx, *what, c)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"path/filepath"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -44,6 +45,24 @@ func (o Opener) ReadStateDict(ctx context.Context, c *Checkpoint) (tensors []che
 	defer store.Close()
 	tensors, lacking, err = checkpoints.StateDict(ctx, store, dir, c.State)
 	return tensors, lacking, WithStoreCode(err)
+}
+
+// LacksOutline reports whether a loaded checkpoint has lost its outline, as in a partial copy. Each
+// version that writes origins also writes the outline of a program with its own optimizer.
+func (o Opener) LacksOutline(ctx context.Context, c *Checkpoint) bool {
+	if c.State.Own == nil || c.State.Step == 0 {
+		return false
+	}
+	store, dir, err := o.reopenCheckpoint(ctx, c)
+	if err != nil {
+		return false
+	}
+	defer store.Close()
+	if _, err = store.Stat(ctx, path.Join(dir, checkpoints.OutlineName)); !errors.Is(err, checkpoints.ErrNotExist) {
+		return false
+	}
+	_, err = store.Stat(ctx, path.Join(dir, checkpoints.OriginName))
+	return err == nil
 }
 
 // ExportProgram calls the function export of the program of a checkpoint, which has its job.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/pyenv"
 	"github.com/ringleader-dev/ringleader/job"
@@ -25,21 +26,27 @@ func (o Opener) pinProject(ctx context.Context, spec *job.Spec) error {
 		files.Describe(p)
 	}
 	if run := cmp.Or(o.Resumed, spec.How.Store); p.Environment != "" && run != "" {
-		if earlier := o.readEarlierJob(ctx, run).Program; hasSameRequirements(p, &earlier) {
-			p.Packages = cmp.Or(p.Packages, earlier.Packages)
+		earlier, err := o.readEarlierJob(ctx, run)
+		if err != nil {
+			return err
+		}
+		if hasSameRequirements(p, &earlier.Program) {
+			p.Packages = cmp.Or(p.Packages, earlier.Program.Packages)
 		}
 	}
 	return nil
 }
 
-// readEarlierJob returns "what" of a run. It is empty if the run cannot be read, which
-// FindResume reports.
-func (o Opener) readEarlierJob(ctx context.Context, run string) job.What {
+// readEarlierJob returns "what" of a run. It is empty if the run is missing or damaged, which
+// FindResume reports. A failed read is an error, since FindResume may not get the same one.
+func (o Opener) readEarlierJob(ctx context.Context, run string) (job.What, error) {
 	c, err := o.PeekCheckpoint(ctx, run)
-	if err != nil {
-		return job.What{}
+	if object.IsUnread(err) && run == o.Resumed {
+		return job.What{}, fmt.Errorf("--resume %s: %w", run, err)
+	} else if err != nil {
+		return job.What{}, nil
 	}
-	return c.Job.What
+	return c.Job.What, nil
 }
 
 // hasSameRequirements tells whether no file has changed that may name packages.

@@ -31,6 +31,9 @@ type Checkpoint struct {
 
 	storeURL, dir string              // where it was read
 	run           *checkpoints.Origin // of the run that RunURL means; nil: unknown
+	// jobText is read with the checkpoint. Checks skip a job that they cannot decode, and a failed
+	// read must not pass for one.
+	jobText string
 }
 
 // LoadCheckpoint loads one checkpoint, or the newest good checkpoint of a run. Newer, damaged
@@ -53,8 +56,19 @@ func (o Opener) readCheckpoint(ctx context.Context, q runstore.Request, keep boo
 		} else {
 			c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, c.dir)
 		}
+		if err == nil {
+			err = c.keepJobText(ctx, store)
+		}
 		return err
 	})
+}
+
+func (c *Checkpoint) keepJobText(ctx context.Context, store checkpoints.Store) error {
+	text, err := checkpoints.ReadJob(ctx, store, c.dir, c.Manifest)
+	if err == nil {
+		c.jobText = string(text)
+	}
+	return err
 }
 
 // LoadCheckpointWithJob also reads the job that the checkpoint stores.
@@ -107,6 +121,9 @@ func (o Opener) reopenCheckpoint(ctx context.Context, c *Checkpoint) (checkpoint
 }
 
 func (o Opener) readJobText(ctx context.Context, c *Checkpoint) ([]byte, error) {
+	if c.jobText != "" {
+		return []byte(c.jobText), nil
+	}
 	store, dir, err := o.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, err

@@ -21,7 +21,9 @@ import (
 func (o Opener) chooseStart(ctx context.Context, w *job.What, m model.Trainable) (notes []string, err error) {
 	var earlier job.What
 	if o.Resumed != "" {
-		earlier = o.readEarlierJob(ctx, o.Resumed)
+		if earlier, err = o.readEarlierJob(ctx, o.Resumed); err != nil {
+			return nil, err
+		}
 	}
 	from, taken := w.Start.From, *w
 	taken.Start = earlier.Start
@@ -57,7 +59,7 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (n
 		return nil, err
 	}
 	for line := range strings.Lines(skipped.String()) {
-		notes = append(notes, strings.TrimSpace(strings.TrimPrefix(line, "ringleader: warning:")))
+		notes = append(notes, strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(line, "ringleader: warning:"), "note:")))
 	}
 	notes = append(notes, o.noteUnfinished(ctx, c)...)
 	state := c.Manifest.State.String()

@@ -75,6 +75,7 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 		// CheckStore needs the listing too, and must not pass just because the denial has ended.
 		return nil, Start{}, fmt.Errorf("how.store %s: %w", r.Store, s.denied)
 	}
+	o.avoidOwnResult(ctx, &spec.What, s)
 	m, err := o.openAsContinuation(ctx, spec, s)
 	if m == nil && err == nil {
 		if err = r.Missing; err == nil {
@@ -86,6 +87,24 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 	}
 	start, err := o.followRule(ctx, *spec, s, func() (Resume, error) { return o.findResume(ctx, *spec, s.StartRequest, warn) })
 	return m, start, err
+}
+
+// avoidOwnResult keeps a repeated fine-tuning from training on top of its own result. A program's
+// data may have changed unseen, so a program only gets a warning.
+func (o Opener) avoidOwnResult(ctx context.Context, w *job.What, s *survey) {
+	c := s.findOwnResult(*w)
+	if c == nil {
+		return
+	}
+	warning := fmt.Sprintf("--start-from %s now stands for this job's own result, %s", s.StartName, path.Base(c.url))
+	switch {
+	case !w.HasProgram():
+		w.Start.From = c.what.Start.From
+		s.started = o.surveySource(ctx, w.Start.From, s)
+		s.warnings = append(s.warnings, fmt.Sprintf("%s, so the job keeps its recorded source, %s; to train on top of the result, pass --from-scratch in a new --dir or under a new --key", warning, w.Start.From))
+	case !c.ofAttempt:
+		s.warnings = append(s.warnings, fmt.Sprintf("%s, and a new run trains on top of it; to repeat the earlier run instead, pass --start-from %s", warning, c.what.Start.From))
+	}
 }
 
 // OpenError says that a job, its program or its data is at fault, and not the run that it resumes.
@@ -151,6 +170,7 @@ func (o Opener) decideIntact(ctx context.Context, spec job.Spec, s *survey) (ver
 			if err != nil || slices.EqualFunc(again.stored, s.stored, func(a, b storedCheckpoint) bool { return a.url == b.url }) {
 				return v, err
 			}
+			again.warnings = s.warnings
 			*s = *again
 		default:
 			return v, nil
@@ -199,7 +219,10 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 		}
 	}
 	if joined == nil {
-		origin.Source = o.peekSource(ctx, start.URL)
+		origin.Source, err = o.peekSource(ctx, start.URL)
+		if err != nil { // the directory's name identifies the source too
+			origin.Source.URL = start.URL
+		}
 		origin.Nonce = rand.Text()
 	} else {
 		origin.Run = joined.run.Number()
@@ -224,7 +247,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 		start.run = &origin
 	}
 	start.Notes = escapeNotes(append(s.notes, v.reason))
-	start.Warnings = escapeNotes(v.warnings)
+	start.Warnings = escapeNotes(slices.Concat(s.warnings, v.warnings))
 	return start, nil
 }
 

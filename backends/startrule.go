@@ -2,6 +2,7 @@ package backends
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -98,6 +99,7 @@ func (s *situation) decideContinuation(spec job.Spec, c *storedCheckpoint) verdi
 	isSampled := spec.What.HasProgram()
 	mayHaveEnded := c.hasEnded(last) || c.origin == nil && last == 0
 	v := verdict{from: c, run: c.origin.RunNumber(), warnings: s.compareSources(c)}
+	isSuperseded := slices.ContainsFunc(s.stored, func(other storedCheckpoint) bool { return other.origin.RunNumber() > v.run && other.hasEnded(0) })
 	switch {
 	case isPast && s.isOfDirectory(c):
 		return verdict{from: c, conflicts: true}
@@ -108,6 +110,9 @@ func (s *situation) decideContinuation(spec job.Spec, c *storedCheckpoint) verdi
 			reason: fmt.Sprintf("the job stops at step %d and its store is at step %d, so it trains from its start", last, c.step)}
 	case isSampled && mayHaveEnded && !c.ofAttempt:
 		return s.beginAgain("has a result of this job whose inputs can be compared only by a sample; `--resume %s` takes that result", c.url)
+	case isSuperseded && !c.ofAttempt && s.canComplete(spec):
+		// The store's name must mean the model that the command reports.
+		return s.beginAgain("has a later run that has completed; the earlier run from this origin is %s", c.url)
 	}
 	v.reason = fmt.Sprintf("the store has a run of this job, which continues from its newest checkpoint, at step %d", c.step)
 	if c.hasEnded(last) {
@@ -116,10 +121,33 @@ func (s *situation) decideContinuation(spec job.Spec, c *storedCheckpoint) verdi
 	if isSampled {
 		v.reason += ". The program's inputs were compared only by a sample; if they have changed, use --from-scratch or a new store"
 	}
-	if slices.ContainsFunc(s.stored, func(other storedCheckpoint) bool { return other.origin.RunNumber() > v.run && other.hasEnded(0) }) {
-		v.reason += ". A later run has completed in this store, so name this one by its directory or key"
+	if isSuperseded {
+		v.warnings = append(v.warnings, "a later run has completed in this store, so the store's name does not mean this job's model; name this run by its directory or key")
 	}
 	return v
+}
+
+// canComplete reports whether a new run of a job could train from its origin to its very end.
+func (s *situation) canComplete(spec job.Spec) bool {
+	lacksResumed := s.Resume != "" && s.resumed.URL == ""
+	lacksStart := s.Resume == "" && spec.What.Start.From != "" && s.started.URL == ""
+	return spec.How.StopAt == 0 && s.Missing == nil && !lacksResumed && !lacksStart
+}
+
+// findOwnResult returns the job's own checkpoint that what.start.from stands for, or nil. That
+// happens when a job that has started from its own store is repeated.
+func (s *situation) findOwnResult(w job.What) *storedCheckpoint {
+	if s.Resume != "" || s.started.URL == "" || w.Start.State != "" {
+		return nil
+	}
+	own := s.listOwn(w)
+	for _, c := range own {
+		isSource := path.Base(c.url) == path.Base(s.started.URL) && FindPlace(c.url) == FindPlace(s.started.URL)
+		if isSource && c.run == own[0].run {
+			return c
+		}
+	}
+	return nil
 }
 
 func (s *situation) beginAgain(format string, args ...any) verdict {

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -21,6 +23,7 @@ const surveyPause = 500 * time.Millisecond
 type survey struct {
 	situation
 	notes    []string
+	warnings []string        // about the sources
 	verified map[string]bool // by URL
 }
 
@@ -29,6 +32,17 @@ type survey struct {
 func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) (*survey, error) {
 	r.ResumeName = strings.TrimRight(cmp.Or(r.ResumeName, r.Resume), "/")
 	r.StartName = strings.TrimRight(cmp.Or(r.StartName, spec.What.Start.From), "/")
+	if name := runname.Parse(r.Resume); name.NeedsLookup() {
+		// The rule has to know if this is a checkpoint of the job's own store.
+		if isOwn, _ := runstore.LocateInStore(name.Run, r.Store); isOwn {
+			url, err := o.Names().Expand(ctx, runstore.Request{Name: r.Resume})
+			if object.IsUnread(err) {
+				return nil, fmt.Errorf("--resume %s: %w", r.Resume, err)
+			} else if err == nil {
+				r.Resume = url
+			}
+		}
+	}
 	s := &survey{situation: situation{StartRequest: r, next: checkpoints.FirstRun}, verified: map[string]bool{}}
 	stores, isEmpty := []string{r.Store}, true
 	if a := r.Attempt; a != nil && FindPlace(a.Store) != FindPlace(r.Store) {
@@ -60,7 +74,8 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 		s.ResumeName, s.Fork = "", false
 	}
 	if len(s.stored) > 0 {
-		s.resumed, s.started = o.peekSource(ctx, s.Resume), o.peekSource(ctx, spec.What.Start.From)
+		s.resumed = o.surveySource(ctx, s.Resume, s)
+		s.started = o.surveySource(ctx, spec.What.Start.From, s)
 	}
 	return s, nil
 }
@@ -82,19 +97,29 @@ func (o Opener) HasRunFrom(ctx context.Context, spec job.Spec, names job.StartNa
 	})
 }
 
-// peekSource returns the checkpoint that a name stands for, or the zero Source.
-func (o Opener) peekSource(ctx context.Context, name string) checkpoints.Source {
+// surveySource is peekSource for a source that a continuing run can do without. It warns if the
+// source exists but cannot be read, because a change of it then goes unnoticed.
+func (o Opener) surveySource(ctx context.Context, name string, s *survey) checkpoints.Source {
+	source, err := o.peekSource(ctx, name)
+	if !s.namesStore && (object.IsUnread(err) || errors.Is(err, checkpoints.ErrCorrupt)) {
+		s.warnings = append(s.warnings, fmt.Sprintf("the source cannot be compared with those of earlier runs: %v", err))
+	}
+	return source
+}
+
+// peekSource returns the checkpoint that a name stands for. The empty name has the zero Source.
+func (o Opener) peekSource(ctx context.Context, name string) (checkpoints.Source, error) {
 	if name == "" {
-		return checkpoints.Source{}
+		return checkpoints.Source{}, nil
 	}
 	c, err := o.readNamed(ctx, runstore.Request{Name: name}, func(store checkpoints.Store, c *Checkpoint) (err error) {
 		c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, c.dir)
 		return err
 	})
 	if err != nil {
-		return checkpoints.Source{}
+		return checkpoints.Source{}, err
 	}
-	return checkpoints.Source{URL: c.URL, Job: c.Manifest.Job.String(), State: c.Manifest.State.String()}
+	return checkpoints.Source{URL: c.URL, Job: c.Manifest.Job.String(), State: c.Manifest.State.String()}, nil
 }
 
 func (o Opener) readPatiently(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, err error) {

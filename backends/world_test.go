@@ -17,7 +17,9 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/internal/pins"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/internal/testkit/ramdisk"
 	"github.com/ringleader-dev/ringleader/internal/testkit/runmodel"
 	"github.com/ringleader-dev/ringleader/job"
@@ -90,6 +92,9 @@ type world struct {
 	dir     string // of the local runs
 	store   memoryStore
 	cluster *toyCluster
+
+	commands  int // that have begun to train
+	isDamaged bool
 }
 
 func newWorld(t *testing.T, shared *fixtures, kind runmodel.Kind) *world {
@@ -128,11 +133,15 @@ func (w *world) Resolve(name string) (result runmodel.Result) {
 		j := w.cluster.View().JobByKey(name)
 		return runmodel.Result{Final: state.NewestCheckpoint(j).GetDirectory(), Best: state.BestCheckpoint(j).GetDirectory()}
 	}
-	url := storeURL
-	if name != runmodel.StoreName {
-		url = filepath.Join(w.dir, name)
+	url := w.locate(name)
+	opener := backends.Opener{Relayed: w.store}
+	if w.isDamaged { // only then is it worth reading the files
+		if c, err := opener.VerifyCheckpoint(w.t.Context(), url, io.Discard); err == nil {
+			result.Final = path.Base(c.URL)
+		}
+		return result
 	}
-	run, err := backends.Opener{Relayed: w.store}.FindRun(w.t.Context(), url, nil)
+	run, err := opener.FindRun(w.t.Context(), url, nil)
 	must(w.t, err)
 	if i := slices.IndexFunc(run.Checkpoints, func(f checkpoints.Found) bool { return f.Committed }); i >= 0 {
 		result.Final = run.Checkpoints[i].Dir
@@ -141,6 +150,36 @@ func (w *world) Resolve(name string) (result runmodel.Result) {
 		result.Best = ranked[0].Dir
 	}
 	return result
+}
+
+// locate returns the URL of a directory, or else that of the store.
+func (w *world) locate(name string) string {
+	if name == runmodel.StoreName || runmodel.IsKey(name) {
+		return storeURL
+	}
+	return filepath.Join(w.dir, name)
+}
+
+func (w *world) ReadOutput(name string) (text string, isWarned bool) {
+	request := runstore.Request{Name: w.locate(name)}
+	if runmodel.IsKey(name) {
+		origin, err := checkpoints.DecodeOrigin(w.cluster.View().JobByKey(name).Start.Origin)
+		must(w.t, err)
+		request.Job = &rpcpb.JobInfo{Run: int32(origin.Run)}
+	}
+	number := backends.Opener{Relayed: w.store}.Names().FindNumber(w.t.Context(), request)
+	files, err := outputs.ListOfRun(w.t.Context(), w.store, number)
+	must(w.t, err)
+	return string(w.store.Bytes("outputs/" + outputName)), len(files) > 0 && files[0].Warning != ""
+}
+
+func (w *world) Damage(checkpoint, prefix string) {
+	w.isDamaged = true
+	files, err := w.store.List(w.t.Context(), checkpoint+"/"+prefix)
+	must(w.t, err)
+	for _, f := range files {
+		w.store.Set(f.Name, w.store.Bytes(f.Name)[:f.Size/2])
+	}
 }
 
 // TrainUndisturbed computes the result from the toy model alone.
@@ -189,6 +228,9 @@ func (w *world) describe(c runmodel.Command, in runmodel.Inputs) (backends.Opene
 		request.StartName = source.url
 	case runmodel.OwnStore:
 		request.Resume = storeURL
+	case runmodel.OwnSource:
+		spec.What.Start.From = storeURL
+		request.StartName = storeURL
 	}
 	request.ResumeName = request.Resume
 	return backends.WithToyModel(opener, in.Examples), spec, request
@@ -232,6 +274,8 @@ func (w *world) Train(c runmodel.Command, in runmodel.Inputs, d runmodel.Denial)
 	if err := start(g, request); err != nil {
 		return runmodel.Outcome{Refusal: err.Error()}
 	}
+	w.commands++
+	g.outcome.Output = fmt.Sprint(w.commands)
 	g.train()
 	return g.outcome
 }

@@ -9,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -31,7 +32,7 @@ func nameDataFileList(run int) string { return fmt.Sprintf("%s/files-%d.json", P
 // ReadDataFiles returns the files with which a run began: none if its store has no list of them.
 func ReadDataFiles(ctx context.Context, store Store, run int) ([]DataFile, error) {
 	name := nameDataFileList(run)
-	text, err := ReadObject(ctx, store, name, maxSmall)
+	text, err := object.ReadOptional(ctx, store, name, maxSmall)
 	if errors.Is(err, ErrNotExist) {
 		return nil, nil
 	} else if err != nil {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // OutlineName is the file of a checkpoint that has its Outline. Training does not need the file, so
@@ -46,9 +48,8 @@ func writeOutline(ctx context.Context, store Store, dir string, o Outline) error
 
 func readOutline(ctx context.Context, store Store, dir string) (o Outline, err error) {
 	name := joinPath(dir, OutlineName)
-	b, err := ReadObject(ctx, store, name, maxSmall)
-	// Without the permission to list objects, S3 answers "access denied" for a missing one.
-	if errors.Is(err, ErrNotExist) || errors.Is(err, ErrDenied) {
+	b, err := object.ReadOptional(ctx, store, name, maxSmall)
+	if errors.Is(err, ErrNotExist) {
 		return o, nil
 	}
 	if err == nil && (!hasValidSum(b) || json.Unmarshal(b, &o) != nil) {

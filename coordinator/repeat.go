@@ -10,9 +10,9 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/pins"
-	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -96,7 +96,7 @@ func isSameSpec(a, b job.Spec) bool {
 
 // isOfRun reports whether a run, or a checkpoint, may stand for a checkpoint. Both may be empty.
 func isOfRun(checkpoint, run string) bool {
-	return checkpoint == run || place.Of(checkpoint).Within(place.Of(run))
+	return checkpoint == run || runname.MayMean(run, checkpoint)
 }
 
 // repeatFiles returns the hashes of modules with which a submission is compared with the old job of

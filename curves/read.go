@@ -16,12 +16,16 @@ import (
 // readers is the number of files that Read reads at the same time.
 const readers = 16
 
+// maxNamed is the number of unreadable files that an error names.
+const maxNamed = 4
+
 // maxFile is the largest file that is read into memory, in bytes.
 const maxFile = 1 << 30
 
 // Read returns the curves in a run's store, sorted by name: none if the run has stored none yet. It
 // also reads files of events that other programs have put there. After damage to a file, Read
-// returns what it could read, and an error that wraps checkpoints.ErrCorrupt.
+// returns what it could read, and an error that wraps checkpoints.ErrCorrupt. It does the same with
+// checkpoints.ErrDenied if the store denies a file.
 func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
 	return ReadRun(ctx, store, 0)
 }
@@ -36,8 +40,8 @@ func ReadRun(ctx context.Context, store checkpoints.Store, run int) ([]Series, e
 	return joinFiles(files), err
 }
 
-// readFiles returns the events of each file, the oldest file first. After damage it returns them
-// with an error, and after other errors nil. The files of other runs have no events.
+// readFiles returns the events of each file, the oldest file first. After damage or a denial it
+// returns them with an error, and after other errors nil. The files of other runs have no events.
 func readFiles(ctx context.Context, store checkpoints.Store, run int) ([][]event, error) {
 	objects, err := store.List(ctx, Dir+"/")
 	if err != nil {
@@ -52,7 +56,10 @@ func readFiles(ctx context.Context, store checkpoints.Store, run int) ([][]event
 		}
 		reading.Go(func() error {
 			file, err := checkpoints.ReadObject(ctx, store, o.Name, maxFile)
-			if err != nil {
+			if errors.Is(err, checkpoints.ErrDenied) { // it may be an archived file of another run
+				damages[i] = fmt.Errorf("read curves: %w", err)
+				return nil
+			} else if err != nil {
 				return err
 			}
 			events, err := decodeFile(file)
@@ -68,6 +75,10 @@ func readFiles(ctx context.Context, store checkpoints.Store, run int) ([][]event
 	}
 	if err := reading.Wait(); err != nil {
 		return nil, fmt.Errorf("read curves: %w", err)
+	}
+	damages = slices.DeleteFunc(damages, func(err error) bool { return err == nil })
+	if more := len(damages) - maxNamed; more > 0 {
+		damages = append(damages[more:], fmt.Errorf("%d older files cannot be read either", more))
 	}
 	return files, errors.Join(damages...)
 }

@@ -145,7 +145,7 @@ func (g *Gateway) viewFiles(ctx context.Context, s *session, j api.Job) (v files
 	}
 	if store, err := g.openStore(ctx, s, j.ID); err == nil {
 		defer store.Close()
-		files, _ := outputs.List(ctx, store) // the logs have the problems of the store
+		files, _ := outputs.ListOfRun(ctx, store, j.Run) // the logs have the problems of the store
 		v.Outputs = linkOutputs(j.ID, files)
 	}
 	v.Lines = v.Lines[max(0, len(v.Lines)-shownLines):]

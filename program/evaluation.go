@@ -117,7 +117,11 @@ func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []
 	if err != nil {
 		call.dropFiles(errFailed, call.order...)
 	} else if use := p.options.UseStore; use != nil {
-		if kept := call.keepFiles(ctx, use); kept != "" {
+		run := 0
+		if p.options.RunNumber != nil {
+			run = p.options.RunNumber()
+		}
+		if kept := call.keepFiles(ctx, use, run); kept != "" {
 			e.Text += "; " + kept
 		}
 	}

@@ -46,6 +46,8 @@ type Options struct {
 	// UseStore is that of training.Host. It gets the outputs of evaluate, and has the list of a
 	// stream's parts; nil: there is no store.
 	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
+	// RunNumber is that of training.Host.
+	RunNumber func() int
 	// Recompute is how.recompute: a lane encodes a shard again instead of keeping its graph.
 	Recompute bool
 	// UpdateOnDevice is true for how.update: device.

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -154,7 +155,7 @@ type storeUser = func(ctx context.Context, do func(context.Context, checkpoints.
 
 // keepFiles stores the files that evaluate has written. It returns a summary for the job's history,
 // or "" if there are no files.
-func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser) string {
+func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser, run int) string {
 	if len(c.order) == 0 {
 		return ""
 	}
@@ -164,6 +165,11 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser) string {
 	err := useStore(ctx, func(ctx context.Context, store checkpoints.Store) error {
 		outputs.Sweep(ctx, store)
 		origins, err := outputs.ReadOrigins(ctx, store)
+		if err != nil {
+			return err
+		}
+		replaced := slices.DeleteFunc(slices.Clone(chosen), func(name string) bool { return !origins.MayReplace(name) })
+		update, err := outputs.BeginUpdate(ctx, store, run, replaced)
 		if err != nil {
 			return err
 		}
@@ -185,7 +191,13 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser) string {
 		if err = uploads.Wait(); err == nil {
 			removed, err = outputs.Trim(ctx, store, func(name string) bool { _, found := done.Load(name); return found })
 		}
-		return err
+		sizes := map[string]int64{}
+		for _, name := range replaced {
+			if reason, found := done.Load(name); found && reason == nil {
+				sizes[name] = c.files[name].size
+			}
+		}
+		return cmp.Or(err, update.Finish(ctx, sizes, removed))
 	})
 	kept, size := 0, int64(0)
 	for _, name := range chosen {

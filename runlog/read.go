@@ -44,7 +44,7 @@ type Reader struct {
 	Run int
 
 	after time.Time
-	read  map[ringleader.WorkerID]position
+	read  map[string]position
 }
 
 // position is what a Reader has returned of a worker's log.
@@ -61,12 +61,14 @@ func (r *Reader) ReadNew(ctx context.Context, store checkpoints.Store) ([]Line, 
 		return nil, fmt.Errorf("list logs: %w", err)
 	}
 	var all []Line
-	read := map[ringleader.WorkerID]position{}
+	var denials []error
+	read := map[string]position{}
 	maps.Copy(read, r.read)
 	for _, o := range objects {
-		name, err := url.PathUnescape(strings.TrimSuffix(path.Base(o.Name), ".jsonl"))
+		escaped, _, _ := strings.Cut(strings.TrimSuffix(path.Base(o.Name), ".jsonl"), ",")
+		name, err := url.PathUnescape(escaped)
 		id := ringleader.WorkerID(name)
-		before, known := read[id]
+		before, known := read[o.Name]
 		if !known {
 			before.last = r.after
 		}
@@ -76,7 +78,13 @@ func (r *Reader) ReadNew(ctx context.Context, store checkpoints.Store) ([]Line, 
 			continue
 		}
 		text, err := checkpoints.ReadObject(ctx, store, o.Name, 2*maxBytes)
-		if errors.Is(err, checkpoints.ErrNotExist) {
+		if errors.Is(err, checkpoints.ErrDenied) {
+			// An archived file must not hide the others. The next change of the file is read again.
+			denials = append(denials, err)
+			all = append(all, Line{Time: o.Modified, Worker: id, Level: "WARN", Message: "a part of the log cannot be read: " + err.Error(), Fields: map[string]any{}})
+			read[o.Name] = position{o, before.last}
+			continue
+		} else if errors.Is(err, checkpoints.ErrNotExist) {
 			continue
 		} else if err != nil {
 			return nil, fmt.Errorf("read log: %w", err)
@@ -90,7 +98,10 @@ func (r *Reader) ReadNew(ctx context.Context, store checkpoints.Store) ([]Line, 
 				}
 			}
 		}
-		read[id] = now
+		read[o.Name] = now
+	}
+	if len(denials) > 0 && len(denials) == len(read) {
+		return nil, fmt.Errorf("read log: %w", denials[0])
 	}
 	r.read = read
 	slices.SortStableFunc(all, func(a, b Line) int { return a.Time.Compare(b.Time) })

@@ -114,7 +114,7 @@ func (l *Log) Flush(ctx context.Context) {
 
 func (l *Log) run() {
 	defer close(l.done)
-	found := false // the lines of an earlier process are known
+	name := "" // of the log in the store, once the lines of an earlier process are known
 	var due <-chan time.Time
 	gap := minStoreGap
 	for ended := false; !ended; {
@@ -131,7 +131,7 @@ func (l *Log) run() {
 			ended = true
 		}
 		due = nil
-		err := l.store(&found)
+		err := l.store(&name)
 		l.mu.Lock()
 		gap = max(minStoreGap, maxStoreGap*time.Duration(len(l.lines))/maxBytes)
 		l.mu.Unlock()
@@ -147,7 +147,7 @@ func (l *Log) run() {
 }
 
 // store writes the whole log, if it has changed.
-func (l *Log) store(found *bool) error {
+func (l *Log) store(name *string) error {
 	l.mu.Lock()
 	changed := l.changed
 	l.changed = false
@@ -162,24 +162,46 @@ func (l *Log) store(found *bool) error {
 		return err
 	}
 	defer store.Close()
-	name := objectName(l.to.Worker)
-	if !*found {
-		before, err := checkpoints.ReadObject(ctx, store, name, 2*maxBytes)
-		if err != nil && !errors.Is(err, checkpoints.ErrNotExist) && !errors.Is(err, checkpoints.ErrDenied) {
+	if *name == "" {
+		found, before, err := findAppendable(ctx, store, l.to.Worker)
+		if err != nil {
 			return err
 		}
 		l.mu.Lock()
 		l.lines = keepNewest(append(before, l.lines...))
 		l.mu.Unlock()
-		*found = true
+		*name = found
 	}
 	l.mu.Lock()
 	lines := bytes.Clone(l.lines)
 	l.mu.Unlock()
-	return checkpoints.WriteObject(ctx, store, name, lines, false)
+	return checkpoints.WriteObject(ctx, store, *name, lines, false)
 }
 
-// objectName returns the object of a worker, whose name may have any characters.
-func objectName(id ringleader.WorkerID) string {
+// maxVolumes bounds the files of one worker's log.
+const maxVolumes = 20
+
+// findAppendable returns the file that a worker continues, and its content. Replacing a file that
+// the store denies, such as an archived one, would lose its lines, so the log goes on in the next.
+func findAppendable(ctx context.Context, store checkpoints.Store, id ringleader.WorkerID) (name string, content []byte, err error) {
+	for volume := 1; volume <= maxVolumes; volume++ {
+		name = objectName(id, volume)
+		content, err = checkpoints.ReadObject(ctx, store, name, 2*maxBytes)
+		if errors.Is(err, checkpoints.ErrNotExist) {
+			return name, nil, nil
+		}
+		if !errors.Is(err, checkpoints.ErrDenied) {
+			break
+		}
+	}
+	return name, content, err
+}
+
+// objectName returns a file of a worker, whose name may have any characters. PathEscape leaves no
+// comma in that name.
+func objectName(id ringleader.WorkerID, volume int) string {
+	if volume > 1 {
+		return fmt.Sprintf("%s/%s,%d.jsonl", Dir, url.PathEscape(string(id)), volume)
+	}
 	return fmt.Sprintf("%s/%s.jsonl", Dir, url.PathEscape(string(id)))
 }

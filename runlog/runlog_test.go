@@ -77,3 +77,29 @@ func TestKeepNewest(t *testing.T) {
 		t.Errorf("%d bytes from %.20q", len(text), text)
 	}
 }
+
+// TestDeniedLogStays: a worker neither replaces a log that it cannot read, nor loses its own lines.
+func TestDeniedLogStays(t *testing.T) {
+	store := mem.New()
+	write := func(message string) {
+		l := open(store, "a,b")
+		slog.New(slog.NewJSONHandler(l, nil)).Info(message)
+		l.Close()
+	}
+	write("old")
+	archived := objectName("a,b", 1)
+	store.Inject(func(op mem.Op) (f mem.Fault) {
+		if op.Kind == "open" && op.Name == archived {
+			f.Err = checkpoints.ErrDenied
+		}
+		return f
+	})
+	write("new")
+	if lines := read(t, store, "a,b", time.Time{}); len(lines) != 2 || !strings.Contains(lines[0].Message, archived) || lines[1].Message != "new" {
+		t.Errorf("while the first file is archived: %v", lines)
+	}
+	store.Inject(nil)
+	if lines := read(t, store, "a,b", time.Time{}); len(lines) != 2 || lines[0].Message != "old" || lines[1].Message != "new" {
+		t.Errorf("after its restoration: %v", lines)
+	}
+}

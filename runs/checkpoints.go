@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
 )
 
 // ListedCheckpoint is the manifest of a checkpoint in short.
@@ -123,13 +124,18 @@ func selectCommitted(store checkpoints.Store, found []checkpoints.Found) ([]chec
 // newest checkpoint, or all. Undamaged checkpoints are listed on out. The error names all damaged
 // ones.
 func VerifyCheckpoints(ctx context.Context, opener backends.Opener, runURL string, all bool, out io.Writer) error {
-	run, err := opener.FindRun(ctx, runURL, opener.Warn)
+	run, err := opener.Names().Resolve(ctx, runstore.Request{Name: runURL, Warn: opener.Warn})
 	if err != nil {
 		return err
 	}
 	store := run.Store
 	defer store.Close()
-	found, err := selectCommitted(store, run.Checkpoints)
+	run.WarnOfDoubt(opener.Warn)
+	found := run.Checkpoints
+	if all && run.IsStore {
+		found = run.ListAll()
+	}
+	found, err = selectCommitted(store, found)
 	if err != nil {
 		return err
 	}

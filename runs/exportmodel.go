@@ -28,6 +28,9 @@ func ExportStateDict(ctx context.Context, opener backends.Opener, c *backends.Ch
 	if err != nil {
 		return 0, err
 	}
+	if opener.LacksOutline(ctx, c) {
+		fmt.Fprintf(warn, "warning: the checkpoint's %s is missing, so the file lacks any extra state of the model\n", checkpoints.OutlineName)
+	}
 	if len(lacking) > 0 {
 		fmt.Fprintf(warn, "note: the file lacks %d entries of state_dict(), first %q: they are sparse, jagged or no tensors, or a hook computes them; "+
 			"a function export and --dir can write them\n", len(lacking), lacking[0])

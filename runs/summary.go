@@ -50,7 +50,8 @@ type Estimate struct {
 }
 
 // Summarize reads the curves, the job and the newest checkpoint of a run. An error that wraps
-// checkpoints.ErrCorrupt comes with a summary without the damaged parts.
+// checkpoints.ErrCorrupt comes with a summary without the damaged parts, and so does a denial of
+// some of the curves.
 func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Summary, error) {
 	return SummarizeRun(ctx, opener, runURL, 0)
 }
@@ -65,7 +66,7 @@ func SummarizeRun(ctx context.Context, opener backends.Opener, runURL string, ru
 	defer store.Close()
 	s := &Summary{Run: runURL, Store: store.URL(), What: map[string]any{}, Scores: map[string]Estimate{}}
 	var damage error
-	if s.Curves, err = ReadRunCurves(ctx, opener, runURL, cmp.Or(run, named.Number)); errors.Is(err, checkpoints.ErrCorrupt) {
+	if s.Curves, err = ReadRunCurves(ctx, opener, runURL, cmp.Or(run, named.Number)); errors.Is(err, checkpoints.ErrCorrupt) || len(s.Curves) > 0 {
 		damage = err
 	} else if err != nil {
 		return nil, err

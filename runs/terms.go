@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
@@ -54,8 +55,12 @@ func openTermsStore(ctx context.Context, opener backends.Opener, c *backends.Che
 		return nil, err
 	}
 	if checkpoints.IsDir(dir) {
-		if _, err := store.Stat(ctx, dir+"/"+termsName(c)); err != nil {
+		_, err := store.Stat(ctx, dir+"/"+termsName(c))
+		if errors.Is(err, checkpoints.ErrNotExist) {
 			return store, nil
+		} else if err != nil {
+			store.Close()
+			return nil, backends.WithStoreCode(err)
 		}
 	}
 	store.Close()
@@ -69,7 +74,7 @@ func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoi
 		return t, err
 	}
 	defer store.Close()
-	text, err := checkpoints.ReadObject(ctx, store, termsName(c), maxTerms)
+	text, err := object.ReadOptional(ctx, store, termsName(c), maxTerms)
 	if err == nil {
 		err = json.Unmarshal(text, &t)
 	}

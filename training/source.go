@@ -171,4 +171,7 @@ type Host struct {
 	// UseStore calls do with the job's store, and again if the store was unavailable. The job
 	// has claimed the store before its source is opened. It may be nil.
 	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
+	// RunNumber returns the number of the job's run in its store, or 0 while that is unknown.
+	// It may be nil.
+	RunNumber func() int
 }

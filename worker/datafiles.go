@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -34,8 +33,7 @@ func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir
 	} else {
 		recorded, err = checkpoints.ReadDataFilesAt(ctx, from, dir)
 	}
-	// Without the permission to list objects, S3 answers "access denied" for a missing one.
-	if err != nil && ctx.Err() == nil && !errors.Is(err, checkpoints.ErrDenied) {
+	if err != nil && ctx.Err() == nil {
 		return fmt.Sprintf("a change of the program's data files would go unnoticed: %v", err)
 	}
 	d.mu.Lock()

@@ -37,6 +37,9 @@ func (g *generation) forkCheckpoint(
 	if err != nil {
 		return err
 	}
+	if w.HasOwnOptimizer() && st.Step > 0 && st.Frozen.Outline.IsZero() {
+		notes = append(notes, "the source has no "+checkpoints.OutlineName+", so buffers and frozen tensors keep the source's values even if the fork changes them")
+	}
 	if f.Source != nil {
 		notes = append(notes, noteOrder(f.Source, w, int64(st.Step))...)
 	}

@@ -234,6 +234,9 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 		return g.blameSelf(err)
 	}
 	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec, g.assign.Secrets)
+	if err == nil {
+		g.replica.run.Store(int64(g.runNumber()))
+	}
 	if err == nil && len(g.assign.Holders) == 0 && g.assign.ResumeUrl == "" {
 		err = g.agent.prepareInit(ctx, g.replica)
 	}

@@ -40,6 +40,7 @@ type replica struct {
 	backlog        saver.Backlog // between generations
 	scored         sync.Map      // the steps whose scores this worker has given to the curves
 	dataFiles      dataFiles
+	run            *atomic.Int64 // the number of the job's run; 0 until its first generation
 }
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,
@@ -51,8 +52,10 @@ func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.S
 	}
 	log := cfg.Log.With("job", string(id))
 	store := &saver.Store{URL: spec.How.Store, Open: a.stores.outputsOpenerFor(string(id)), Limit: time.Duration(spec.How.Deadlines.Store)}
+	run := new(atomic.Int64)
 	source, err := cfg.OpenSource(ctx, spec, training.Host{
 		OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use, Secrets: secrets, Job: id,
+		RunNumber: func() int { return int(run.Load()) },
 	})
 	if err != nil {
 		return nil, err
@@ -67,7 +70,7 @@ func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.S
 		return nil, err
 	}
 	return &replica{
-		id: id, what: spec.What, source: source, Engine: e, note: note,
+		id: id, what: spec.What, source: source, Engine: e, note: note, run: run,
 		dataFiles: dataFiles{present: source.Model().DataFiles, store: spec.How.Store},
 	}, nil
 }

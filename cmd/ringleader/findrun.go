@@ -120,21 +120,26 @@ const (
 // directory of a checkpoint may follow. A folder that is a run comes before a key.
 func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
 	parsed := runname.Parse(name)
-	if !parsed.NeedsLookup() || parsed.Kind == runname.ByStep && mayExist(ctx, name, parsed.Run) {
+	if !parsed.NeedsLookup() || parsed.Kind == runname.ByStep && opener.Names().Exists(ctx, name) {
 		return c.findPlace(ctx, name)
 	}
 	run, err := c.findExistingRun(ctx, parsed.Run)
 	if err != nil {
 		return run, err
 	}
-	run.url += parsed.Suffix
-	run.url, err = run.opener.Names().Expand(ctx, run.newRequest())
-	if err == nil && run.job != nil && parsed.Kind == runname.ByScore {
-		if j := api.DescribeJob(run.job); j.LacksBest() {
-			printNotes(stderr, []string{printable.Escape(formatBest(j))})
-		}
+	if run.job == nil {
+		run.url, err = run.opener.Names().Expand(ctx, runstore.Request{Name: run.url + parsed.Suffix, Warn: stderr})
+		return run, err
 	}
-	return run, err
+	dir, err := parsed.LookUp(run.job)
+	if err != nil {
+		return run, exitcode.With(exitcode.Input, err)
+	}
+	if j := api.DescribeJob(run.job); parsed.Kind == runname.ByScore && j.LacksBest() {
+		printNotes(stderr, []string{printable.Escape(formatBest(j))})
+	}
+	run.url = backends.JoinURL(run.url, dir)
+	return run, nil
 }
 
 // findPlace decides whether a name is a path or a job's, and replaces a job by its store.
@@ -271,14 +276,4 @@ func (c *connection) findsFiles(ctx context.Context, storeURL string) bool {
 	files, _ := opener.Names().CountFiles(limited, storeURL) // 0 after an error
 	c.slow.Store(limited.Err() != nil && ctx.Err() == nil)
 	return files > 0
-}
-
-// mayExist reports whether a place has files, or lies where this machine cannot tell and a worker
-// may. A copy of a checkpoint can have any name.
-func mayExist(ctx context.Context, name, parent string) bool {
-	if files, _ := opener.Names().CountFiles(ctx, name); files > 0 {
-		return true
-	}
-	files, _ := opener.Names().CountFiles(ctx, parent)
-	return files == 0 && place.IsAbsolute(name)
 }

@@ -16,7 +16,9 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -181,6 +183,9 @@ func printJob(w io.Writer, j api.Job) error {
 	fmt.Fprintf(t,
 		"job\t%s\nkey\t%s\nname\t%s\nowner\t%s\nstate\t%s\nreason\t%s\njob digest\t%s\nstep\t%s\nstore\t%s\n",
 		j.ID, j.Key, j.Name, j.Owner, j.State, j.Reason, j.JobDigest, formatStep(j, " of "), j.Store())
+	if spec, err := job.FromCanonical(j.Spec); err == nil && spec.What.Start.From != "" {
+		fmt.Fprintf(t, "started from\t%s\n", printable.Escape(spec.What.Start.From))
+	}
 	if j.Queue != "" {
 		fmt.Fprintf(t, "queue\t%s\n", j.Queue)
 	}

@@ -38,7 +38,8 @@ func jobOutputs() *cobra.Command {
 		Long: aboutRuns + fmt.Sprintf(`
 
 A job keeps what evaluate writes to its folder of outputs: the newest version of
-each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.MaxBytes)),
+each file, up to %d files and %s. The runs of a store share that folder, so a
+warning names the files that a different run has written.`, outputs.MaxFiles, printable.Bytes(outputs.MaxBytes)),
 		Example: "  ringleader job outputs job-abcdefghij\n  ringleader job outputs job-abcdefghij --dir results\n" +
 			"  ringleader job outputs run --only plots --dir results",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,18 +61,20 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 				return err
 			}
 			defer store.Close()
-			files, err := outputs.List(ctx, store)
+			number := run.opener.Names().FindNumber(ctx, run.newRequest())
+			files, err := outputs.ListOfRun(ctx, store, number)
 			if err != nil {
 				return backends.WithStoreCode(err)
 			}
 			if run.job == nil && len(files) > 0 {
 				// The outputs do not need the curves.
-				all, _ := runs.ReadRunCurves(ctx, run.opener, run.url, int(run.job.GetRun()))
+				all, _ := runs.ReadRunCurves(ctx, run.opener, run.url, number)
 				noteUnevaluated(cmd.ErrOrStderr(), args[0], all)
 			}
 			if files, err = selectOutputs(files, only); err != nil {
 				return exitcode.With(exitcode.Input, err)
 			}
+			warnOfOtherRuns(cmd.ErrOrStderr(), files)
 			if dir != "" && len(files) == 0 {
 				return exitcode.With(exitcode.Input, fmt.Errorf("%s has no outputs", args[0]))
 			} else if dir != "" {
@@ -99,6 +102,19 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 	cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)
 	return cmd
+}
+
+// warnOfOtherRuns prints each of the files' warnings once.
+func warnOfOtherRuns(w io.Writer, files []outputs.File) {
+	names := map[string][]string{} // by warning
+	for _, f := range files {
+		if f.Warning != "" {
+			names[f.Warning] = append(names[f.Warning], f.Name)
+		}
+	}
+	for _, warning := range slices.Sorted(maps.Keys(names)) {
+		fmt.Fprintf(w, "warning: %s: %s\n", printable.QuoteNames(names[warning]), printable.Escape(warning))
+	}
 }
 
 // noteUnevaluated says if a run's results are of an earlier step than its last. A store does not

@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/gateway"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -100,7 +99,7 @@ func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*ru
 			s, err = runs.SummarizeCurves(ctx, curves, api.DescribeJob(found.job))
 		}
 	}
-	if s != nil && errors.Is(err, checkpoints.ErrCorrupt) {
+	if s != nil && err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "ringleader: note: a part of the curves is missing: %v\n", err)
 		err = nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
 const startUsage = "RUN: take the initial weights from this run or checkpoint; the job begins at step 0, with a new schedule"
@@ -41,7 +42,9 @@ func allowStoredJob(cmd *cobra.Command) {
 // more, so a failure is only added to missing.
 func (c *connection) findOrigin(ctx context.Context, flag, name string, missing *error) foundRun {
 	run, err := c.findRun(ctx, name)
-	if err != nil {
+	if place.IsAbsolute(name) && backends.IsOutOfReach(err) {
+		return foundRun{url: name, opener: opener} // whoever opens the job looks it up
+	} else if err != nil {
 		*missing = cmp.Or(*missing, fmt.Errorf("--%s %s: %w", flag, name, err))
 		return foundRun{url: name, opener: opener}
 	}

@@ -19,7 +19,7 @@ func newLabelledSite(t *testing.T) *site {
 	source, err := os.ReadFile("testdata/relabelled.py")
 	noError(t, err)
 	s.writeFile("train.py", string(source))
-	s.writeFile("inputs", "0 0")
+	s.writeFile("inputs", "0 0 0")
 	s.writeFile("job.yaml", "what: {program: {file: train.py, env: {INPUTS: "+s.dir+"/inputs}}, examples_per_shard: 128, shards: 1, steps: 8}\n"+
 		"how: {evaluate: {every: 2}, checkpoint: {every: 2, keep_best: 1, best: {max: score}}}")
 	return s
@@ -39,10 +39,10 @@ func TestRunMovesIntoAUsedStore(t *testing.T) {
 	s := newLabelledSite(t)
 	s.runCommand("local job.yaml --dir calm")
 	s.runCommand("local job.yaml --dir moved --stop-at 4")
-	s.writeFile("inputs", "0 1")
+	s.writeFile("inputs", "0 1 0")
 	s.runCommand("local job.yaml --dir other --set how.store=shared")
 	other := s.runCommand("checkpoint digest other")
-	s.writeFile("inputs", "0 0")
+	s.writeFile("inputs", "0 0 0")
 	s.checkOutput("local job.yaml --dir moved --set how.store=shared", "started at step 4")
 	s.checkDigest("moved", s.runCommand("checkpoint digest calm"))
 	s.checkDigest("moved/step-best", s.runCommand("checkpoint digest calm/step-best"))

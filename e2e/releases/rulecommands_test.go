@@ -22,7 +22,8 @@ import (
 
 // prepare puts the inputs of a command in place, and returns the arguments that describe its job.
 func (w *realWorld) prepare(c runmodel.Command, in runmodel.Inputs) []string {
-	w.shared.writeFile("inputs", fmt.Sprint(in.Examples, in.Labels))
+	w.commands++
+	w.shared.writeFile("inputs", fmt.Sprint(in.Examples, in.Labels, w.commands))
 	source := filepath.Join(w.dir, "source-"+c.Source)
 	noError(w.T, os.RemoveAll(source))
 	if in.Source != 0 {
@@ -45,6 +46,8 @@ func (w *realWorld) prepare(c runmodel.Command, in runmodel.Inputs) []string {
 		args = append(args, "--start-from", source)
 	case runmodel.OwnStore:
 		args = append(args, "--resume", w.storeURL)
+	case runmodel.OwnSource:
+		args = append(args, "--start-from", w.storeURL)
 	}
 	return args
 }
@@ -83,6 +86,7 @@ func (w *realWorld) Train(c runmodel.Command, in runmodel.Inputs, d runmodel.Den
 		return runmodel.Outcome{Refusal: got.Notes}
 	}
 	got.FirstStep = step
+	got.Output = fmt.Sprint(w.commands)
 	for _, match := range commitLine.FindAllStringSubmatch(got.Notes, -1) {
 		got.Written = append(got.Written, match[1])
 	}

@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -61,7 +62,7 @@ func newRuleFixtures(t *testing.T) *ruleFixtures {
 	source, err := os.ReadFile("testdata/relabelled.py")
 	noError(t, err)
 	f.writeFile("train.py", string(source))
-	f.writeFile("inputs", "0 0")
+	f.writeFile("inputs", "0 0 0")
 	program := fmt.Sprintf("program: {file: train.py, env: {INPUTS: %s/inputs}}, examples_per_shard: 128", f.dir)
 	evaluated := fmt.Sprintf("evaluate: {every: %d}, ", runmodel.Period)
 	for kind, job := range map[runmodel.Kind]struct{ what, how, checkpoint string }{
@@ -87,6 +88,7 @@ type realWorld struct {
 	storeURL string
 	store    checkpoints.Store
 
+	commands    int
 	stopCluster func() // nil: none runs
 }
 
@@ -135,13 +137,45 @@ func (w *realWorld) ListStored() (stored []string) {
 	return stored
 }
 
-func (w *realWorld) Resolve(name string) runmodel.Result {
-	if name == runmodel.StoreName {
-		name = w.storeURL
-	} else if !runmodel.IsKey(name) {
-		name = "./" + name
+// spell returns a name of the model as an argument for a command.
+func (w *realWorld) spell(name string) string {
+	switch {
+	case name == runmodel.StoreName:
+		return w.storeURL
+	case runmodel.IsKey(name):
+		return name
 	}
-	return runmodel.Result{Final: w.export(name), Best: w.export(name + "/step-best")}
+	return "./" + name
+}
+
+func (w *realWorld) Resolve(name string) runmodel.Result {
+	return runmodel.Result{Final: w.export(w.spell(name)), Best: w.export(w.spell(name) + "/step-best")}
+}
+
+func (w *realWorld) ReadOutput(name string) (text string, isWarned bool) {
+	if w.kind == runmodel.BuiltIn {
+		return "", false
+	}
+	dir := filepath.Join(w.TempDir(), "outputs")
+	said, err := w.newCommand(w.Context(), "job outputs", w.spell(name), "--dir", dir).CombinedOutput()
+	if err != nil && bytes.Contains(said, []byte("has no outputs")) {
+		return "", false
+	} else if err != nil {
+		w.Fatalf("job outputs %s: %v\n%s", name, err, said)
+	}
+	content, err := os.ReadFile(filepath.Join(dir, "command.txt"))
+	noError(w.T, err)
+	return string(content), bytes.Contains(said, []byte("a different run"))
+}
+
+func (w *realWorld) Damage(checkpoint, prefix string) {
+	files, err := w.store.List(w.Context(), checkpoint+"/"+prefix)
+	noError(w.T, err)
+	for _, f := range files {
+		content, err := checkpoints.ReadObject(w.Context(), w.store, f.Name, f.Size)
+		noError(w.T, err)
+		noError(w.T, checkpoints.WriteObject(w.Context(), w.store, f.Name, content[:f.Size/2], false))
+	}
 }
 
 // export returns the checkpoint that an export of a name reads, or "" if it fails.

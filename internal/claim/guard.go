@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 )
 
 // Guard checks the places that a job names for the job's submitter. Workers and coordinators read
@@ -82,6 +83,12 @@ func (g Guard) Check(ctx context.Context, named Places) (v Verdict, _ error) {
 }
 
 func (g Guard) checkUse(ctx context.Context, url string, u use, v *Verdict) error {
+	if name := runname.Parse(url); u == forking && name.Kind == runname.ByScore {
+		// The best checkpoint may lie anywhere below its run.
+		if err := g.checkUse(ctx, name.Run, u, v); err != nil {
+			return err
+		}
+	}
 	named, err := place.Parse(url)
 	if err != nil && g.Limited {
 		return fmt.Errorf("%w: %w", ErrRelative, err)

@@ -26,3 +26,21 @@ func RetryDenied(ctx context.Context, read func() error) error {
 	}
 	return err
 }
+
+// ReadOptional is Read for an object that need not exist. The caller may take an error that wraps
+// ErrNotExist for its absence, but no other error.
+//
+// If the caller may not list the store, S3 denies a missing object just as it denies an existing
+// one, and the error has both kinds. ReadOptional believes that answer only if it persists.
+func ReadOptional(ctx context.Context, store Store, name string, most int64) (content []byte, err error) {
+	err = RetryDenied(ctx, func() error {
+		content, err = Read(ctx, store, name, most)
+		return err
+	})
+	return content, err
+}
+
+// IsUnread reports whether a read has failed for a reason that says nothing about the object.
+func IsUnread(err error) bool {
+	return errors.Is(err, ErrDenied) || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrRefused)
+}

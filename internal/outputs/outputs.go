@@ -35,7 +35,8 @@ const NameRule = "a relative path of at most 255 bytes in UTF-8, without control
 type File struct {
 	Name     string    `json:"name"` // with slashes
 	Size     int64     `json:"size"`
-	Modified time.Time `json:"modified"` // when it was stored
+	Modified time.Time `json:"modified"`          // when it was stored
+	Warning  string    `json:"warning,omitempty"` // see ListOfRun
 }
 
 // IsName reports whether an output may have this name.
@@ -65,7 +66,7 @@ func List[I ~object.Info](ctx context.Context, store object.Lister[I]) ([]File, 
 		o := object.Info(info)
 		name, err := url.PathUnescape(strings.TrimPrefix(o.Name, Dir+"/"))
 		if err == nil && IsName(name) && nameObject(name) == o.Name { // else it is no output
-			files = append(files, File{name, o.Size, o.Modified.UTC()})
+			files = append(files, File{Name: name, Size: o.Size, Modified: o.Modified.UTC()})
 		}
 	}
 	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Name, b.Name) })

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -25,16 +26,18 @@ type Ranked struct {
 func (n *Named) ListBest(ctx context.Context) (ranked []Ranked, notes []string, _ error) {
 	refuse := func(err error) error { return WithStoreCode(fmt.Errorf("find the best checkpoint: %w", err)) }
 	own := *n
-	if n.Run != nil {
+	if n.Run != nil { // the name may be that of a single checkpoint
 		own.listCheckpoints(false)
 	}
 	found := slices.DeleteFunc(slices.Clone(own.Checkpoints), func(f checkpoints.Found) bool { return !f.Committed })
 	if n.Doubt != nil || len(found) == 0 {
 		return nil, nil, refuse(cmp.Or(n.Doubt, errors.New("the run has none")))
 	}
-	scores, err := ReadScores(ctx, n.Store, n.Number, found[0].Dir)
-	if err != nil || scores.Job.GuessesBest() {
-		return nil, nil, refuse(cmp.Or(err, job.ErrNoMetric))
+	scores, unread := ReadScores(ctx, n.Store, n.Number, found[0].Dir)
+	if scores.Scores == nil {
+		return nil, nil, refuse(unread)
+	} else if scores.Job.GuessesBest() {
+		return nil, nil, refuse(job.ErrNoMetric)
 	}
 	var steps, unknown []ringleader.Step
 	for _, f := range found {
@@ -42,6 +45,14 @@ func (n *Named) ListBest(ctx context.Context) (ranked []Ranked, notes []string, 
 		if _, isKnown := scores.Scores[f.Step]; !isKnown && f.Step >= scores.Settled {
 			unknown = append(unknown, f.Step)
 		}
+	}
+	// A file of curves that cannot be read does not show its run. It matters only if a score is
+	// missing that it could hold.
+	if unread != nil && len(unknown) > 0 {
+		if slices.Contains(unknown, found[0].Step) || slices.ContainsFunc(unknown, scores.mayBeScheduled) {
+			return nil, nil, refuse(unread)
+		}
+		notes = append(notes, strings.ReplaceAll(unread.Error(), "\n", "; "))
 	}
 	scored := AttachScores(&scores.Ranking, steps)
 	for _, i := range (retention.Policy{}).Rank(scored) {
@@ -57,6 +68,11 @@ func (n *Named) ListBest(ctx context.Context) (ranked []Ranked, notes []string, 
 	}
 	if scores.Scores[scores.ListSteps()[0]] > scores.Scores[first.Step] {
 		notes = append(notes, "the best evaluation has no checkpoint; "+first.Dir+" is the best one that is left")
+	}
+	for _, c := range n.catalog.Checkpoints {
+		if score, isKnown := scores.Scores[c.Step]; c.Problem != nil && isKnown && score >= scores.Scores[first.Step] && c.Step != first.Step {
+			notes = append(notes, fmt.Sprintf("%s may be better, but its run is unknown: %v", c.Dir, c.Problem))
+		}
 	}
 	return ranked, notes, nil
 }

@@ -25,6 +25,10 @@ const ParallelReads = 16
 type Checkpoint struct {
 	checkpoints.Found
 	Written time.Time // when its manifest was stored, by the store's clock
+	// Joined is when its manifest or its origin was last stored. A later run that reaches the same
+	// state writes only the origin.
+	Joined   time.Time
+	IsShared bool // several runs have written it; set only in a Run
 	// Origin is nil if it is missing or cannot be read. In a Run, it is that run's entry.
 	Origin *checkpoints.Origin
 	// Problem says why an existing origin cannot be read: it is damaged, or the store denies it.
@@ -81,6 +85,7 @@ func (r *Reader) Read(ctx context.Context, store checkpoints.Store) (*Catalog, e
 		return nil, fmt.Errorf("list checkpoints: %w", err)
 	}
 	written := map[string]time.Time{}
+	joined := map[string]time.Time{}
 	versions := map[string]fileVersion{}
 	for _, f := range files {
 		switch path.Base(f.Name) {
@@ -88,12 +93,17 @@ func (r *Reader) Read(ctx context.Context, store checkpoints.Store) (*Catalog, e
 			written[path.Dir(f.Name)] = f.Modified
 		case checkpoints.OriginName:
 			versions[path.Dir(f.Name)] = fileVersion{store.URL(), f.Name, f.Size, f.Modified.UnixNano()}
+		default:
+			continue
+		}
+		if dir := path.Dir(f.Name); f.Modified.After(joined[dir]) {
+			joined[dir] = f.Modified
 		}
 	}
 	c := &Catalog{Listed: checkpoints.FindAmong(files)}
 	for _, f := range c.Listed {
 		if f.Committed && path.Base(f.Dir) == f.Dir {
-			c.Checkpoints = append(c.Checkpoints, Checkpoint{Found: f, Written: written[f.Dir], Origin: r.origins[versions[f.Dir]]})
+			c.Checkpoints = append(c.Checkpoints, Checkpoint{Found: f, Written: written[f.Dir], Joined: joined[f.Dir], Origin: r.origins[versions[f.Dir]]})
 		}
 	}
 	err = object.RetryDenied(ctx, func() error { return r.readOrigins(ctx, store, c, versions) })
@@ -162,6 +172,7 @@ func (c *Catalog) sortIntoRuns() {
 		if cp.Problem != nil && hasLaterRun {
 			continue
 		}
+		cp.IsShared = cp.Origin.IsShared()
 		for _, writer := range cp.Origin.ListWriters() {
 			number := writer.RunNumber()
 			run := findRun(byNumber[number], writer)

@@ -178,3 +178,25 @@ func ReadLastJob(dir string) (spec job.Spec, storeURL string, err error) {
 	}
 	return spec, spec.How.Store, err
 }
+
+// checkRecords returns an error if a directory has a record that ReadTrained cannot use.
+func checkRecords(name string) error {
+	dir := findFolder(name)
+	if dir == "" {
+		return nil
+	}
+	for _, record := range []string{RunJob, RunHistory, RunNumber} {
+		file := filepath.Join(dir, record)
+		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		if !json.Valid(text) {
+			return fmt.Errorf("%s: %w", file, checkpoints.ErrCorrupt)
+		}
+	}
+	return nil
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/retention"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -67,8 +68,12 @@ func (h Heir) Inherit(ctx context.Context, from, to checkpoints.Store, dir strin
 	if own != nil {
 		scored = append(scored, curves.StoredRun{Store: to, Run: own.Number()})
 	}
-	ranking, err := curves.ReadRunRanking(ctx, h.Spec.Metric(), record, resumed.Step, scored...)
-	if ranking.Scores == nil { // after mere damage, checkpoints without a score are kept
+	var ranking curves.Ranking
+	err = object.RetryDenied(ctx, func() (err error) {
+		ranking, err = curves.ReadRunRanking(ctx, h.Spec.Metric(), record, resumed.Step, scored...)
+		return err
+	})
+	if ranking.Scores == nil { // if only some files fail, checkpoints without a score are kept
 		return nil, err
 	}
 	maps.Copy(offered, present)

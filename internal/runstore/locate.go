@@ -23,11 +23,11 @@ import (
 // maxLinks bounds a chain of symbolic links, as the kernel does.
 const maxLinks = 40
 
-// Locate opens the store of a run, or of a single checkpoint. runURL is the directory of a local
+// locate opens the store of a run, or of a single checkpoint. runURL is the directory of a local
 // run, the URL of a run's store, or the URL of a checkpoint. A folder with a manifest is a
 // checkpoint whatever it is called, and so is a link to one. dir is the checkpoint's directory in
 // the store, and empty for a run.
-func (r Resolver) Locate(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
+func (r Resolver) locate(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
 	runURL = strings.TrimRight(runURL, "/")
 	if !r.IsRelayed(runURL) {
 		if runURL, err = locateRun(runURL); err != nil {
@@ -96,8 +96,10 @@ func storeOfRun(runURL, dir string) (string, error) {
 	if hasRunStore(dir) && !hasMoved {
 		return filepath.Join(dir, RunStore), nil
 	}
-	if _, err := os.Stat(dir); err != nil {
+	if info, err := os.Stat(dir); err != nil {
 		return "", exitcode.With(exitcode.Input, fmt.Errorf("run %s: %w", runURL, err))
+	} else if !info.IsDir() {
+		return "", exitcode.With(exitcode.Input, fmt.Errorf("run %s: it is a file, expected the folder of a run or of a checkpoint; %s", runURL, importAdvice))
 	}
 	if _, err := os.Stat(filepath.Join(dir, checkpoints.IndexName)); err == nil {
 		return dir, nil // a copy of a checkpoint, whose RunJob names the store of the original
@@ -188,7 +190,7 @@ func findFolder(name string) string {
 
 // CountFiles returns the number of files that this machine finds in the store of a run.
 func (r Resolver) CountFiles(ctx context.Context, storeURL string) (int, error) {
-	store, _, err := r.Locate(ctx, storeURL)
+	store, _, err := r.locate(ctx, storeURL)
 	if err != nil {
 		return 0, err
 	}

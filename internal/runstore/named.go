@@ -3,6 +3,7 @@ package runstore
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 
@@ -16,10 +17,13 @@ type Named struct {
 	Run   *Run              // nil: the name stands for none of the store's runs
 	// Number selects the run's curves, log lines and outputs. 0: the store shows no run.
 	Number int
-	// Checkpoints are what the name stands for, in the order in which a reader tries them.
+	// Checkpoints are what the name stands for, in the order in which a reader tries them. They
+	// are never those of a different run.
 	Checkpoints []checkpoints.Found
 	// Doubt says why Checkpoints may not begin with the right one. Reading the name then fails.
 	Doubt error
+	// IsStore says that the name is that of a whole store, and not of a directory or a job.
+	IsStore bool
 
 	catalog *Catalog
 }
@@ -70,12 +74,17 @@ func (n *Named) ListStored() (stored []checkpoints.Found, writers map[string][]i
 			writers[c.Dir] = append(writers[c.Dir], run.Number())
 		}
 	}
+	return slices.DeleteFunc(n.ListAll(), func(f checkpoints.Found) bool { return !f.Committed }), writers
+}
+
+// ListAll returns the named run's checkpoints, and then the store's others, also unfinished ones.
+func (n *Named) ListAll() []checkpoints.Found {
 	all := *n
 	if len(n.catalog.Runs) > 0 {
 		all.Run = cmp.Or(n.Run, n.catalog.Runs[0])
 		all.listCheckpoints(true)
 	}
-	return slices.DeleteFunc(slices.Clone(all.Checkpoints), func(f checkpoints.Found) bool { return !f.Committed }), writers
+	return slices.Clone(all.Checkpoints)
 }
 
 // FindStep returns the directory of the run's checkpoint at a step.
@@ -85,6 +94,9 @@ func (n *Named) FindStep(step ringleader.Step) (string, error) {
 		if f.Step == step && n.Run.Has(f.Dir) {
 			dirs = append(dirs, f.Dir)
 		}
+	}
+	if problem := n.findProblem(func(c Checkpoint) bool { return c.Step == step }); len(dirs) == 0 && problem != nil {
+		return "", WithStoreCode(problem)
 	}
 	if n.Doubt != nil || len(dirs) != 1 {
 		return "", WithStoreCode(cmp.Or(n.Doubt, fmt.Errorf("the run in %s has %d checkpoints of step %d; "+
@@ -99,5 +111,12 @@ func (n *Named) SelectNumber(number int) {
 		n.setRun(run)
 		n.listCheckpoints(false)
 		n.Doubt = nil
+	}
+}
+
+// WarnOfDoubt is for callers that describe a run, and so go on where reading its model would fail.
+func (n *Named) WarnOfDoubt(warn io.Writer) {
+	if n.Doubt != nil && n.Run != nil {
+		warnf(warn, "%v", n.Doubt)
 	}
 }

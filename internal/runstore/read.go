@@ -5,26 +5,31 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
 // ReadFirst calls read for the checkpoints that a name stands for, until read finds one that is not
 // damaged. It returns the origin of the name's run, or nil if that is unknown.
 func (r Resolver) ReadFirst(ctx context.Context, q Request, read func(store checkpoints.Store, dir string) error) (*checkpoints.Origin, error) {
-	store, dir, err := r.Locate(ctx, q.Name)
+	store, dir, err := r.Open(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	readDir := func(dir string) error { return read(store, dir) }
+	readDir := func(dir string) error {
+		return object.RetryDenied(ctx, func() error { return read(store, dir) })
+	}
 	if dir != "" {
 		return nil, WithStoreCode(readDir(dir))
 	}
 	n, err := r.ResolveIn(ctx, store, "", q)
 	if err == nil {
-		err = n.readFirst(readDir, q.Warn)
+		err = n.readFirst(ctx, readDir, q.Warn)
 	}
 	if err == nil {
 		return cmp.Or(n.Run, &Run{}).Origin, nil
@@ -35,7 +40,7 @@ func (r Resolver) ReadFirst(ctx context.Context, q Request, read func(store chec
 	return nil, WithStoreCode(fmt.Errorf("run %s: %w", q.Name, err))
 }
 
-func (n *Named) readFirst(read func(dir string) error, warn io.Writer) error {
+func (n *Named) readFirst(ctx context.Context, read func(dir string) error, warn io.Writer) error {
 	if n.Doubt != nil {
 		return n.Doubt
 	}
@@ -43,5 +48,30 @@ func (n *Named) readFirst(read func(dir string) error, warn io.Writer) error {
 	for _, damage := range skipped {
 		fmt.Fprintf(cmp.Or(warn, io.Discard), "ringleader: skipped checkpoint: %v\n", damage)
 	}
+	if !checkpoints.IsDamage(err) {
+		return err
+	}
+	if len(n.catalog.Listed) == 0 && isExport(ctx, n.Store) {
+		return fmt.Errorf("%w; %s", err, importAdvice)
+	}
+	if n.Run == nil {
+		return err
+	}
+	isEarlier := func(r *Run) bool { return r.Number() < n.Number && !n.Run.Has(r.Newest().Dir) }
+	if earlier := findFirst(n.catalog.Runs, isEarlier); earlier != nil {
+		return fmt.Errorf("run %d has no intact checkpoint: %w; to use the earlier run %d instead, name %s/%s",
+			n.Number, err, earlier.Number(), n.Store.URL(), earlier.Newest().Dir)
+	}
 	return err
+}
+
+const importAdvice = "to use a file of weights, first make a checkpoint of it with `ringleader checkpoint import FILE --job JOB --out DIR`"
+
+// isExport reports whether a place without checkpoints looks like a file of weights, or like a
+// folder with one. It only chooses the advice in an error.
+func isExport(ctx context.Context, store checkpoints.Store) bool {
+	files, _ := store.List(ctx, "") // without a listing, there is less advice
+	return slices.ContainsFunc(append(files, checkpoints.Info{Name: store.URL()}), func(f checkpoints.Info) bool {
+		return slices.Contains([]string{".safetensors", ".pt", ".pth", ".ckpt"}, path.Ext(f.Name))
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -37,7 +38,7 @@ const (
 
 // Request asks what a name means.
 type Request struct {
-	Name     string         // a path or URL; for a job, it begins with the URL of the job's store
+	Name     string         // a path or URL; for a job, its store or one of its checkpoints
 	Job      *rpcpb.JobInfo // nil unless the user has named a job
 	Purpose  Purpose
 	OwnStore string    // of the job that resumes
@@ -46,7 +47,7 @@ type Request struct {
 
 // Resolve opens the run that a name means. A checkpoint means the latest run that has written it.
 func (r Resolver) Resolve(ctx context.Context, q Request) (*Named, error) {
-	store, dir, err := r.Locate(ctx, q.Name)
+	store, dir, err := r.Open(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +59,7 @@ func (r Resolver) Resolve(ctx context.Context, q Request) (*Named, error) {
 	return n, nil
 }
 
-// ResolveIn is Resolve for the results of Locate. The request's name may be empty.
+// ResolveIn is Resolve for the results of Open. The request's name may be empty.
 func (r Resolver) ResolveIn(ctx context.Context, store checkpoints.Store, dir string, q Request) (*Named, error) {
 	n := &Named{Store: store, catalog: &Catalog{}, Checkpoints: []checkpoints.Found{{Dir: dir, Committed: true}}}
 	if dir != "" && (!checkpoints.IsDir(dir) || r.Follower != nil) {
@@ -70,11 +71,17 @@ func (r Resolver) ResolveIn(ctx context.Context, store checkpoints.Store, dir st
 	}
 	n.catalog = cmp.Or(catalog, n.catalog)
 	trained := ReadTrained(q.Name)
+	if problem := checkRecords(q.Name); problem != nil {
+		warnf(q.Warn, "%s may stand for a different run than it has trained: %v", q.Name, problem)
+	}
 	switch {
 	case q.Job.GetRun() != 0:
 		n.chooseOfJob(q.Job)
 	case dir != "":
 		n.setRun(n.catalog.FindWriter(dir))
+		if problem := n.findProblem(func(c Checkpoint) bool { return c.Dir == dir }); n.Run == nil && problem != nil {
+			warnf(q.Warn, "%v", problem)
+		}
 	case q.Purpose == ToReplay && trained != nil:
 		n.Number = trained[0].Number()
 		n.setRun(trained[0].FindIn(n.catalog))
@@ -90,11 +97,10 @@ func (r Resolver) ResolveIn(ctx context.Context, store checkpoints.Store, dir st
 			n.chooseOfStore(q.resumes(store), q.Warn)
 		}
 		n.setRun(r.Follower.chooseRun(n.catalog, n.Run))
-		n.listCheckpoints(!isDirectory)
-		isSettled := isDirectory && n.Number == trained[0].Number()
-		if n.Run != nil && !(isSettled && n.Run.IsComplete()) {
-			n.checkUnreadable(q.Warn)
-		}
+		n.IsStore = !isDirectory
+		n.listCheckpoints(false)
+		isRecorded := isDirectory && n.Number == trained[0].Number()
+		n.checkUnassigned(ctx, q, isRecorded)
 	}
 	if dir != "" {
 		return n, nil // a checkpoint can be read without the permission to list
@@ -152,6 +158,7 @@ func (n *Named) chooseTrained(runURL string, trained []Trained, warn io.Writer) 
 	if trained != nil {
 		n.Number = trained[0].Number()
 		n.Doubt = fmt.Errorf("its run has no readable checkpoint, and those in %s belong to other runs: %w", n.Store.URL(), checkpoints.ErrNotExist)
+		n.Doubt = errors.Join(n.Doubt, n.findProblem(func(Checkpoint) bool { return true }))
 	}
 	return trained != nil
 }
@@ -173,28 +180,13 @@ func (n *Named) chooseOfStore(isOwnStore bool, warn io.Writer) {
 	}
 }
 
-// checkUnreadable looks for a checkpoint that was written after the chosen one and whose origin
-// cannot be read. The name may mean that checkpoint. Damage is skipped with a warning, but a denial
-// may pass, and must not make a reader settle for an older model.
-func (n *Named) checkUnreadable(warn io.Writer) {
-	chosen := n.Run.Newest()
-	for _, c := range n.catalog.Checkpoints {
-		switch {
-		case c.Problem == nil || CompareWritten(c, chosen) <= 0:
-		case c.IsDenied():
-			n.Doubt = fmt.Errorf("%s is newer than %s, and cannot be read; want access to it, or the name of a checkpoint: %w", c.Dir, chosen.Dir, c.Problem)
-		default:
-			warnf(warn, "%s is newer than %s, but its run is unknown: %v", c.Dir, chosen.Dir, c.Problem)
-		}
-	}
-}
-
 func warnf(w io.Writer, format string, args ...any) {
 	fmt.Fprintln(cmp.Or(w, io.Discard), "ringleader: warning:", printable.Escape(fmt.Sprintf(format, args...)))
 }
 
-// FindLogged returns the number of the run whose log a name means, or 0 for all runs. A directory
-// means its last run even if that has no checkpoint, since only the log says why.
+// FindLogged returns the number of the run whose log a name means, or 0 for all runs. People read
+// a log to learn why a run has not completed. So a directory means its last run even if that has no
+// checkpoint, and a store means all of its runs.
 func (r Resolver) FindLogged(ctx context.Context, q Request) int {
 	if q.Job != nil {
 		return int(q.Job.Run)
@@ -202,10 +194,24 @@ func (r Resolver) FindLogged(ctx context.Context, q Request) int {
 	if trained := ReadTrained(q.Name); trained != nil {
 		return trained[0].Number()
 	}
+	if runname.Parse(FollowLink(q.Name)).Kind == runname.Newest {
+		return 0
+	}
+	return r.FindNumber(ctx, q)
+}
+
+// FindNumber returns Named.Number for callers that need no checkpoint. If the run cannot be
+// determined, it warns and returns 0.
+func (r Resolver) FindNumber(ctx context.Context, q Request) int {
+	if q.Job != nil {
+		return int(q.Job.Run)
+	}
 	n, err := r.Resolve(ctx, q)
 	if err != nil {
-		return 0 // reading the log reports it
+		warnf(q.Warn, "the files may be those of any run in the store: %v", err)
+		return 0
 	}
 	defer n.Store.Close()
+	n.WarnOfDoubt(q.Warn)
 	return n.Number
 }

@@ -18,7 +18,8 @@ type Scores struct {
 }
 
 // ReadScores reads the scores of the run with a number, for the job of the checkpoint in dir. The
-// curves lack what a worker has not stored before it died.
+// curves lack what a worker has not stored before it died. If only some files of the curves cannot
+// be read, the error comes with the other files' scores.
 func ReadScores(ctx context.Context, store checkpoints.Store, number int, dir string) (s Scores, _ error) {
 	m, _, err := checkpoints.ReadManifest(ctx, store, dir)
 	if err != nil {
@@ -38,6 +39,13 @@ func ReadScores(ctx context.Context, store checkpoints.Store, number int, dir st
 	}
 	s.Ranking, err = curves.ReadRunRanking(ctx, s.Job.Metric(), record, m.Step, curves.StoredRun{Store: store, Run: number})
 	return s, err
+}
+
+// mayBeScheduled reports whether the job's settings may ask for a score at a step.
+func (s *Scores) mayBeScheduled(step ringleader.Step) bool {
+	isMultiple := func(every int64) bool { return every > 0 && int64(step)%every == 0 }
+	validation := s.Job.What.Validation.Every
+	return validation == job.EachEpoch || isMultiple(int64(validation)) || isMultiple(int64(s.Job.How.Evaluate.Every))
 }
 
 // AttachScores describes some steps to package retention.

@@ -63,7 +63,11 @@ class LogLine(TypedDict):
     fields: dict[str, Any]
 
 
-class Output(TypedDict):
+class _OptionalOutput(TypedDict, total=False):
+    warning: str  # a different run in the same store has written the file, or may have
+
+
+class Output(_OptionalOutput):
     """A file that the program's `evaluate` has written."""
 
     name: str  # with slashes

@@ -1,7 +1,8 @@
 """A regression whose inputs change without changing its job digest.
 
-The file $INPUTS has two numbers. The first one shifts an example, which the data sample shows.
-The second one shifts the labels after the first step, which nothing shows.
+The file $INPUTS has three numbers. The first one shifts an example, which the data sample shows.
+The second one shifts the labels after the first step, which nothing shows. The third one
+identifies the command, and goes into an output.
 """
 
 import os
@@ -35,5 +36,6 @@ def gradient(params: Params, batch: tuple[Array, Array]) -> tuple[float, Params]
     return float((error**2).sum()) / 2, {"w": batch[0].T @ error}
 
 
-def evaluate(params: Params, config: dict[str, int]) -> dict[str, float]:
+def evaluate(params: Params, config: dict[str, int], outputs: Path) -> dict[str, float]:
+    (outputs / "command.txt").write_text(f"{read_input(2):.0f}")
     return {"score": float(np.sin(1e5 * float(params["w"].sum())))}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -98,4 +99,12 @@ func CheckBest(id string, canonical []byte, recorded string) (dir string, _ erro
 		return recorded, nil
 	}
 	return "", fmt.Errorf("find the best checkpoint of job %s: %w", id, err)
+}
+
+// MayMean reports whether a path or URL may have stood for the checkpoint with a URL.
+func MayMean(name, checkpoint string) bool {
+	n := Parse(name)
+	fits := n.Kind == ByScore || n.Kind == ByStep && n.Step == Parse(checkpoint).Step
+	at := place.Of(checkpoint)
+	return at.Within(place.Of(name)) || fits && at.Within(place.Of(n.Run))
 }

@@ -31,13 +31,16 @@ func violate(rule int, format string, args ...any) *Violation {
 
 // Check carries out a sequence in a new world. It returns the first violation, or nil.
 func Check(w World, s Sequence) *Violation {
-	m := &model{world: w, kind: s.Kind, names: map[string]*name{}, sources: map[string]int{"a": 1, "b": 3}}
+	m := &model{world: w, kind: s.Kind, names: map[string]*name{}, outputs: map[string]*run{}, sources: map[string]int{"a": 1, "b": 3}}
 	for _, a := range s.Actions {
 		if v := m.apply(a); v != nil {
 			return v
 		}
 	}
-	return m.checkNames(append(slices.Sorted(maps.Keys(m.names)), StoreName)...)
+	if v := m.checkNames(m.listNames()...); v != nil {
+		return v
+	}
+	return m.checkFinale(s.Finale)
 }
 
 func (m *model) apply(a Action) *Violation {
@@ -134,6 +137,7 @@ func (m *model) train(a Action) *Violation {
 	if v := checkStart(c, now, e, got); v != nil || e.isRefused {
 		return cmp.Or(v, m.checkDeletions(nil))
 	}
+	isNewName := !e.isExplicit && (e.run == nil || !e.run.isOfKey(c.Name))
 	r := m.remember(c, now, e, got)
 	if denial.Archived != "" {
 		r.mayLackBest = true
@@ -152,6 +156,11 @@ func (m *model) train(a Action) *Violation {
 	}
 	if got.Final == "" {
 		return nil
+	}
+	if isNewName && c.canComplete(now) && c.Release == "" {
+		if v := m.checkStoreMeans(got.Final); v != nil {
+			return v
+		}
 	}
 	return m.checkSuccess(c, r, got.Final)
 }
@@ -212,6 +221,10 @@ func (m *model) remember(c Command, now Inputs, e expectation, got Outcome) *run
 	if e.isExplicit {
 		m.promises = slices.DeleteFunc(m.promises, func(p promise) bool { return p.run == r })
 	}
+	if c.Release == "" && got.Final != "" && got.Output != "" {
+		m.outputs[got.Output] = r
+	}
+	m.hasStopped = m.hasStopped || got.Final == ""
 	r.written = append(r.written, got.Written...)
 	for _, checkpoint := range got.Written {
 		if stepOf(checkpoint) > r.highest() {
@@ -284,58 +297,4 @@ func (m *model) checkSuccess(c Command, r *run, final string) *Violation {
 func (m *model) trainUndisturbed(r *run, stopAt int) Result {
 	c := Command{Name: "undisturbed", Start: r.first.Start, Source: r.first.Source, Longer: r.first.Longer, StopAt: stopAt, KeepBest: 1}
 	return m.world.TrainUndisturbed(c, r.inputs)
-}
-
-// findNamed returns the run that a name stands for, or nil.
-func (m *model) findNamed(name string) *run {
-	if name == StoreName {
-		return cmp.Or(m.findRun((*run).isComplete), m.findHighest())
-	}
-	for _, r := range slices.Backward(m.names[name].runs) {
-		if len(r.checkpoints) > 0 {
-			return r
-		}
-	}
-	return nil
-}
-
-func (m *model) checkNames(names ...string) *Violation {
-	for _, name := range names {
-		r := m.findNamed(name)
-		if IsKey(name) && (r == nil || !slices.Contains(r.checkpoints, m.names[name].final)) {
-			continue // the job has no result, or its run was resumed on purpose
-		}
-		if v := m.checkName(name, r, m.world.Resolve(name)); v != nil {
-			return v
-		}
-	}
-	return nil
-}
-
-func (m *model) checkName(name string, r *run, got Result) *Violation {
-	if r == nil {
-		if got != (Result{}) {
-			return violate(NameMeansOneRun, "a name without a checkpoint exports one: %s stands for %v", name, got)
-		}
-		return nil
-	}
-	step := r.highest()
-	own := r.checkpoints
-	if IsKey(name) {
-		step = stepOf(m.names[name].final)
-		own = r.written // a job's record does not follow what later jobs of its run delete
-	}
-	if !slices.Contains(r.checkpoints, got.Final) || stepOf(got.Final) != step {
-		return violate(NameMeansOneRun, "a name exports the wrong checkpoint: %s stands for %q, and its run has %v", name, got.Final, r.checkpoints)
-	}
-	if slices.Contains(m.stored, got.Best) && !slices.Contains(own, got.Best) {
-		return violate(NameMeansOneRun, "step-best is of another run: %s has %s, and its run has %v", name, got.Best, r.checkpoints)
-	}
-	if got.Final != r.completion || r.isMixed || r.mayLackBest {
-		return nil
-	}
-	if want := m.trainUndisturbed(r, 0).Best; got.Best != want {
-		return violate(NameMeansOneRun, "step-best is not the best: %s has %q, and an undisturbed run %s", name, got.Best, want)
-	}
-	return nil
 }

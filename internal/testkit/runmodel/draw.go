@@ -36,6 +36,7 @@ type Action struct {
 type Sequence struct {
 	Kind    Kind
 	Actions []Action
+	Finale  Finale
 }
 
 func (s Sequence) String() string {
@@ -44,6 +45,7 @@ func (s Sequence) String() string {
 	for _, a := range s.Actions {
 		fmt.Fprintf(&b, "\n  %s: %v", a.Verb, a.Command)
 	}
+	fmt.Fprintf(&b, "\n  %s", s.Finale)
 	return b.String()
 }
 
@@ -94,6 +96,15 @@ func Draw(seed uint64, releases ...string) Sequence {
 			s.Actions = append(s.Actions, Action{verb, Command{Name: choose(r, names...), Source: "a"}})
 		}
 	}
+	if usual.Start != Plain && r.IntN(4) == 0 { // the user tries a second source, and returns
+		for i, source := range []string{"a", "b", "a"} {
+			c := usual
+			c.Name = fmt.Sprint(names[0], "-", i)
+			c.Source = source
+			s.Actions = append(s.Actions, Action{Train, c})
+		}
+	}
+	s.Finale = choose(r, DamageResult, DamageRun, DamageRun, DamageOrigin, DamageOrigin, TuneTwice, SubmitTwice)
 	return s
 }
 
@@ -132,7 +143,7 @@ func Shrink(s Sequence, fails func(Sequence) bool) Sequence {
 // listSimpler returns the sequences that lack one action or one flag.
 func listSimpler(s Sequence) (simpler []Sequence) {
 	for i := range s.Actions {
-		simpler = append(simpler, Sequence{s.Kind, slices.Delete(slices.Clone(s.Actions), i, i+1)})
+		simpler = append(simpler, Sequence{s.Kind, slices.Delete(slices.Clone(s.Actions), i, i+1), s.Finale})
 	}
 	for i := range s.Actions {
 		for _, simplify := range []func(*Action){
@@ -144,7 +155,7 @@ func listSimpler(s Sequence) (simpler []Sequence) {
 			actions := slices.Clone(s.Actions)
 			simplify(&actions[i])
 			if actions[i] != s.Actions[i] {
-				simpler = append(simpler, Sequence{s.Kind, actions})
+				simpler = append(simpler, Sequence{s.Kind, actions, s.Finale})
 			}
 		}
 	}

@@ -72,7 +72,10 @@ type model struct {
 	names    map[string]*name
 	runs     []*run // in the order in which they began
 	promises []promise
-	stored   []string // the checkpoints in the store, in the order in which they appeared
+	outputs  map[string]*run // by Outcome.Output, of the commands of the code under test
+	stored   []string        // the checkpoints in the store, in the order in which they appeared
+	// A command has been stopped, perhaps while it was about to replace the output.
+	hasStopped bool
 }
 
 // listRuns returns the runs that have a checkpoint, the latest first.
@@ -190,8 +193,20 @@ func (m *model) expectAmong(hasOrigin func(*run) bool, c Command, now Inputs, st
 		return expectation{}
 	case r.isPast(c) && r.mayHaveOtherSource(now):
 		return expectation{}
+	case r != ofKey && m.isSuperseded(r) && c.canComplete(now):
+		return expectation{}
 	}
 	return expectation{run: r, fromOrigin: r.isPast(c)}
+}
+
+// isSuperseded reports whether a run that began after r has completed.
+func (m *model) isSuperseded(r *run) bool {
+	return slices.ContainsFunc(m.runs[slices.Index(m.runs, r)+1:], (*run).isComplete)
+}
+
+// canComplete reports whether a command could train a new run from its origin to its end.
+func (c Command) canComplete(now Inputs) bool {
+	return c.StopAt == 0 && (c.Source == "" || now.Source != 0)
 }
 
 func (c Command) lastStep() int {

@@ -38,6 +38,7 @@ const (
 	Fork      Start = "--fork"
 	StartFrom Start = "--start-from"
 	OwnStore  Start = "--resume STORE"
+	OwnSource Start = "--start-from STORE"
 )
 
 // Ending is how a command ends.
@@ -93,6 +94,7 @@ type Outcome struct {
 	Written   []string
 	Final     string // empty unless the command has succeeded
 	Notes     string
+	Output    string // the text that this command, and no other, writes into the job's output file
 }
 
 // Result is the final and the best checkpoint that a name stands for. Either may be empty.
@@ -109,6 +111,11 @@ type World interface {
 	TrainUndisturbed(Command, Inputs) Result
 	// Resolve returns what an export of a name, and of NAME/step-best, would read.
 	Resolve(name string) Result
+	// ReadOutput returns the text of the output file that a name gives, or "" if there is none. It
+	// also reports whether the user is warned that a different run has written the file.
+	ReadOutput(name string) (text string, isWarned bool)
+	// Damage truncates the files of a checkpoint whose names have a prefix.
+	Damage(checkpoint, prefix string)
 	// ListStored returns the complete checkpoints in the store.
 	ListStored() []string
 	// Remove loses a directory with its disk, or deletes the job with a key.

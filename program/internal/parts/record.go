@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -123,8 +124,8 @@ func (r *Record) Create(ctx context.Context, store checkpoints.Store, of ringlea
 
 // Read returns the record of a job, or nil if the store has none.
 func Read(ctx context.Context, store checkpoints.Store, of ringleader.Digest) (*Record, error) {
-	packed, err := checkpoints.ReadObject(ctx, store, fileOf(of), maxBytes)
-	if isAbsent(err) {
+	packed, err := object.ReadOptional(ctx, store, fileOf(of), maxBytes)
+	if errors.Is(err, checkpoints.ErrNotExist) {
 		return nil, nil
 	}
 	var r *Record
@@ -137,11 +138,6 @@ func Read(ctx context.Context, store checkpoints.Store, of ringleader.Digest) (*
 		return nil, fmt.Errorf("read the list of the stream's parts: %w", err)
 	}
 	return r, nil
-}
-
-// isAbsent also takes "access denied", which S3 answers without the permission to list objects.
-func isAbsent(err error) bool {
-	return errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, checkpoints.ErrDenied)
 }
 
 func decodeRecord(packed []byte) (*Record, error) {
@@ -182,8 +178,8 @@ func WriteRepair(ctx context.Context, store checkpoints.Store, of ringleader.Dig
 
 // IsRepaired tells whether WriteRepair has stored this size.
 func IsRepaired(ctx context.Context, store checkpoints.Store, of ringleader.Digest, part int, size int64) (bool, error) {
-	text, err := checkpoints.ReadObject(ctx, store, repairOf(of, part), 32)
-	if isAbsent(err) {
+	text, err := object.ReadOptional(ctx, store, repairOf(of, part), 32)
+	if errors.Is(err, checkpoints.ErrNotExist) {
 		return false, nil
 	}
 	return string(text) == strconv.FormatInt(size, 10), err
