@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/jobdiff"
-	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -48,46 +48,67 @@ func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringlead
 		return err
 	}
 	defer store.Close()
+	// A job that has written the last checkpoint owns the store. That saves reading each origin.
+	var refusal error
+	if last := findLastWritten(ctx, store); last != "" {
+		if err := o.checkWriter(ctx, store, last, digest, what); err == nil {
+			return nil
+		} else if errors.Is(err, checkpoints.ErrOtherJob) {
+			refusal = err
+		}
+	}
 	named, err := runstore.Resolver{}.ResolveIn(ctx, store, "", runstore.Request{})
 	if err != nil {
 		return WithStoreCode(err)
 	}
-	for i, f := range named.ListAll() {
-		c := &Checkpoint{storeURL: storeURL, dir: f.Dir}
-		read := func() (err error) {
-			if c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, f.Dir); err != nil {
-				return err
-			}
-			if what == nil || c.Manifest.Job == digest && what.Program.Files == "" {
-				return nil
-			}
-			if err = c.keepJobText(ctx, store); checkpoints.IsDamage(err) {
-				return nil // the manifest's digest decides
-			}
-			return err
-		}
-		err := read()
-		if i == 0 && err != nil { // the others may all be archived, and are not worth a wait
-			err = object.RetryDenied(ctx, read)
-		}
+	for _, f := range named.ListAll() {
+		err := o.checkWriter(ctx, store, f.Dir, digest, what)
 		if checkpoints.IsDamage(err) || errors.Is(err, checkpoints.ErrDenied) {
 			continue // unfinished, damaged or archived: an older checkpoint decides
-		} else if err != nil {
-			return WithStoreCode(err)
 		}
-		if m := c.Manifest; m.Job != digest && !o.differsOnlyInStart(ctx, what, c) {
-			changed := ""
-			if what != nil {
-				changed = o.describeDifference(ctx, *what, c)
-			}
-			return refuseOwner(f.Dir, fmt.Sprintf("the job with digest %s, this job's is %s%s", m.Job, digest, changed))
+		return WithStoreCode(err)
+	}
+	return refusal
+}
+
+// findLastWritten returns the directory of a store's last checkpoint, or "" if that is unknown.
+func findLastWritten(ctx context.Context, store checkpoints.Store) (dir string) {
+	files, _ := store.List(ctx, "") // the caller lists the store again
+	var last time.Time
+	for _, f := range files {
+		folder, name, _ := strings.Cut(f.Name, "/")
+		if name == checkpoints.ManifestName && checkpoints.IsDir(folder) && !f.Modified.Before(last) {
+			dir = folder
+			last = f.Modified
 		}
-		if what != nil && what.Program.Files != "" && o.readJob(ctx, c) == nil {
-			if edited := jobdiff.NameEdited(what.Program, c.Job.What.Program); edited != "" {
-				return refuseOwner(f.Dir, "a job with other code (changed: "+edited+")")
-			}
+	}
+	return dir
+}
+
+// checkWriter returns an error unless a checkpoint is of the job with a digest. what may be nil.
+func (o Opener) checkWriter(ctx context.Context, store checkpoints.Store, dir string, digest ringleader.Digest, what *job.What) error {
+	m, _, err := checkpoints.ReadManifest(ctx, store, dir)
+	if err != nil {
+		return err
+	}
+	c := &Checkpoint{Manifest: m, storeURL: store.URL(), dir: dir}
+	if what != nil {
+		// Without the job, the manifest's digest decides.
+		if err := c.keepJobText(ctx, store); errors.Is(err, checkpoints.ErrUnavailable) {
+			return err
 		}
-		return nil
+	}
+	if m.Job != digest && !o.differsOnlyInStart(ctx, what, c) {
+		changed := ""
+		if what != nil {
+			changed = o.describeDifference(ctx, *what, c)
+		}
+		return refuseOwner(dir, fmt.Sprintf("the job with digest %s, this job's is %s%s", m.Job, digest, changed))
+	}
+	if what != nil && what.Program.Files != "" && o.readJob(ctx, c) == nil {
+		if edited := jobdiff.NameEdited(what.Program, c.Job.What.Program); edited != "" {
+			return refuseOwner(dir, "a job with other code (changed: "+edited+")")
+		}
 	}
 	return nil
 }

@@ -56,3 +56,16 @@ func TestRulesOfRuns(t *testing.T) {
 		}
 	})
 }
+
+// TestRareSequences repeats sequences that have found faults, and lie beyond the usual seeds.
+func TestRareSequences(t *testing.T) {
+	shared := newFixtures(t)
+	faketime.Test(t, func(t *testing.T) {
+		for _, seed := range []uint64{5338, 6194} {
+			s := runmodel.Draw(seed, runmodel.Release08)
+			if v := runmodel.Check(newWorld(t, shared, s.Kind), s); v != nil {
+				t.Errorf("seed %d: %v\n%v", seed, v, s)
+			}
+		}
+	})
+}

@@ -282,7 +282,10 @@ func (s *situation) findResumed(resumed Resume) *storedCheckpoint {
 		if path.Base(c.url) != path.Base(resumed.URL) {
 			continue
 		}
-		if resumed.run != nil && c.run.Origin.IsSameRun(resumed.run) || s.Continues && c.ofAttempt {
+		// On a new cluster, a key may be reused for a job from a different origin.
+		hasOrigin := c.origin == nil || c.origin.Resume == s.ResumeName
+		isContinued := s.Continues && c.ofAttempt && (hasOrigin || c.run.Newest().Step == c.step)
+		if resumed.run != nil && c.run.Origin.IsSameRun(resumed.run) || isContinued {
 			named = cmp.Or(named, c)
 		}
 		if c.run.Newest().Step == c.step {

@@ -149,7 +149,7 @@ func (s *site) sweepReads(proxy *faultyS3, line string) {
 	s.Logf("%d requests, %d faults, %d with the undisturbed result", len(reads), tried, absorbed)
 }
 
-// tryReader returns the result of a command, which is empty if it has none, and its standard error.
+// tryReader returns the result of a command, which is empty if it has none, and what it prints.
 // A job may wait for its store for ever, so a job that names the awaited file is ended.
 func (s *site) tryReader(line, awaited string) (result, said string) {
 	out := filepath.Join(s.TempDir(), "out")
@@ -167,6 +167,7 @@ func (s *site) tryReader(line, awaited string) (result, said string) {
 	cmd := s.newCommand(ctx, strings.ReplaceAll(line, "OUT", out))
 	stderr, err := cmd.StderrPipe()
 	noError(s.T, err)
+	cmd.Stdout = cmd.Stderr
 	noError(s.T, cmd.Start())
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {
 		said += lines.Text() + "\n"

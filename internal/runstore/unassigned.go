@@ -1,7 +1,6 @@
 package runstore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -30,9 +29,9 @@ func (n *Named) checkUnassigned(ctx context.Context, q Request, isRecorded bool)
 			n.Doubt = fmt.Errorf("%s has a higher step than %s, but its run is unknown: %w; name the checkpoint that you mean", c.Dir, chosen.Dir, c.Problem)
 		case c.IsDenied():
 			// A denial may pass, so no reader settles for less.
-			if compareJoined(c, chosen) > 0 {
+			if CompareWritten(c, chosen) > 0 {
 				n.Doubt = fmt.Errorf("%s is newer than %s, and cannot be read; want access to it, or the name of a checkpoint: %w", c.Dir, chosen.Dir, c.Problem)
-			} else if lacksResult {
+			} else if lacksResult || c.Joined.After(chosen.Joined) {
 				warnf(q.Warn, "the run of %s is unknown: %v", c.Dir, c.Problem)
 			}
 		case c.Problem == nil:
@@ -49,11 +48,6 @@ func (n *Named) checkUnassigned(ctx context.Context, q Request, isRecorded bool)
 				c.Dir, chosen.Dir, c.Problem, n.Store.URL())
 		}
 	}
-}
-
-// compareJoined is CompareWritten for the last time that any run has reached each checkpoint.
-func compareJoined(a, b Checkpoint) int {
-	return cmp.Or(a.Joined.Compare(b.Joined), cmp.Compare(a.Step, b.Step))
 }
 
 // isNewer reports whether c was written after a run had reached the chosen checkpoint. Copying a
