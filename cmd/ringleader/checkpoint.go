@@ -54,7 +54,7 @@ value of its metric. The column RUN shows which runs have written each checkpoin
 			}
 			return fmt.Sprintf("%d\t%s\t%s\t%.1f MiB\t%d\t%s\t%s\t%s\t%s", c.Step, c.StateDigest, c.JobDigest,
 				float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), formatRuns(c.Runs), formatScore(c), c.Directory)
-		})
+		}, "JOB DIGEST", "FILES", "SIZE", "STATE DIGEST", "METRIC", "DIRECTORY")
 	})
 	return addJSONSwitch(cmd, &asJSON)
 }

@@ -64,7 +64,7 @@ func jobList() *cobra.Command {
 				j.ID, j.Name, j.Owner, j.State, formatStep(j, "/"), age,
 				cmp.Or(sweep.ChosenKey(j.Key), "-"), cmp.Or(j.Queue, "-"), j.Reason,
 			}, "\t")
-		})
+		}, "REASON", "QUEUE", "OWNER", "KEY", "NAME")
 	})
 }
 

@@ -54,9 +54,18 @@ func writeJSON(stdout io.Writer, file string, v any) error {
 
 // printList writes a line with a row of cells for each element, which tabs separate, or the whole
 // list as JSON.
-func printList[T any](out io.Writer, asJSON bool, list []T, header string, row func(T) string) error {
+//
+// On a terminal, a list that names its minor columns is fitted to the width: see printFitted.
+func printList[T any](out io.Writer, asJSON bool, list []T, header string, row func(T) string, minor ...string) error {
 	if asJSON {
 		return writeJSON(out, "-", list)
+	}
+	if width := terminalWidth(out); width > 0 && len(minor) > 0 {
+		rows := [][]string{strings.Split(header, "\t")}
+		for _, x := range list {
+			rows = append(rows, strings.SplitN(strings.ReplaceAll(row(x), "\n", `\n`), "\t", len(rows[0])))
+		}
+		return printFitted(out, rows, minor, width)
 	}
 	t := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, header)

@@ -28,12 +28,7 @@ const columnGap = 2
 // printFolded prints rows of equal length as a table. Columns beyond the width continue in further
 // tables, which repeat the first column. The width 0 is no limit.
 func printFolded(w io.Writer, rows [][]string, width int) error {
-	widths := make([]int, len(rows[0]))
-	for _, row := range rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
-		}
-	}
+	widths := measureColumns(rows)
 	t := tabwriter.NewWriter(w, 0, 4, columnGap, ' ', 0)
 	for from, to := 1, 1; from < len(widths); from = to {
 		for used := widths[0]; to < len(widths); to++ {
@@ -49,4 +44,84 @@ func printFolded(w io.Writer, rows [][]string, width int) error {
 		}
 	}
 	return t.Flush()
+}
+
+// printFitted prints a table within a width, and loses no cell. While the table is too wide, the
+// minor columns leave it in their order. One whose cells are all equal is printed once below the
+// table. The others follow each row on indented lines.
+func printFitted(w io.Writer, rows [][]string, minor []string, width int) error {
+	header := rows[0]
+	widths := measureColumns(rows)
+	used := -columnGap
+	for _, n := range widths {
+		used += n + columnGap
+	}
+	isUniform := func(column int) bool {
+		return len(rows) < 2 || !slices.ContainsFunc(rows[2:], func(row []string) bool { return row[column] != rows[1][column] })
+	}
+	var common, own []int // the columns that have left
+	for _, onlyUniform := range []bool{true, false} {
+		for _, name := range minor {
+			column := slices.Index(header, name)
+			if used <= width || isUniform(column) != onlyUniform {
+				continue
+			}
+			used -= widths[column] + columnGap
+			if onlyUniform && len(rows) > 2 {
+				common = append(common, column)
+			} else {
+				own = append(own, column)
+			}
+		}
+	}
+	var text strings.Builder
+	for i, row := range rows {
+		line := ""
+		for column, cell := range row {
+			if !slices.Contains(common, column) && !slices.Contains(own, column) {
+				line += fmt.Sprintf("%-*s", widths[column]+columnGap, cell)
+			}
+		}
+		text.WriteString(strings.TrimRight(line, " ") + "\n")
+		if i > 0 {
+			text.WriteString(describeCells(" ", header, row, own, width))
+		}
+	}
+	text.WriteString(describeCells("in all rows:", header, rows[len(rows)-1], common, width))
+	_, err := io.WriteString(w, text.String())
+	return err
+}
+
+// describeCells returns the cells of a row that are not empty, each after its column's name, in
+// lines of at most a width.
+func describeCells(prefix string, header, row []string, columns []int, width int) string {
+	var cells []string
+	for _, column := range slices.Sorted(slices.Values(columns)) {
+		if cell := row[column]; cell != "" && cell != "-" {
+			cells = append(cells, strings.ToLower(header[column])+": "+cell)
+		}
+	}
+	if len(cells) == 0 {
+		return ""
+	}
+	text := ""
+	line := prefix
+	for word := range strings.FieldsSeq(strings.Join(cells, ", ")) {
+		if utf8.RuneCountInString(line+" "+word) > width {
+			text += line + "\n"
+			line = " "
+		}
+		line += " " + word
+	}
+	return text + line + "\n"
+}
+
+func measureColumns(rows [][]string) []int {
+	widths := make([]int, len(rows[0]))
+	for _, row := range rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	return widths
 }

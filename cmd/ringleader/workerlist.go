@@ -32,7 +32,7 @@ func workerList() *cobra.Command {
 				w.ID, w.ShownState(), w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.RingEncryption, string(w.Labels),
 				cmp.Or(w.Version, "unknown"), cmp.Or(w.Programs, "unknown"), w.RingTransport,
 			}, "\t")
-		})
+		}, "NUMERICS CLASS", "TRANSPORT", "ENCRYPTION", "PROGRAMS", "LABELS", "VERSION", "ADDRESS", "HOST")
 	})
 }
 
