@@ -3,15 +3,20 @@ package cluster
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/gateway"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // pageFile is the file in the directory of a run that shows the run.
@@ -61,27 +66,51 @@ func (r *Report) describeJob() api.Job {
 	return j
 }
 
-// listCurves returns the loss of each step, the speed averaged over several steps, and the named
-// sums and evaluations of a program.
-func (r *Report) listCurves() []api.Curve {
+// readCurves returns the stored curves of a job's run. isNew says that the job has begun that run.
+// After an error, the page has fewer curves.
+func readCurves(ctx context.Context, opener backends.Opener, how job.How, j *rpcpb.JobInfo, isNew bool) []curves.Series {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(how.Deadlines.Store))
+	defer cancel()
+	store, err := opener.OpenStore(ctx, how.Store)
+	if err != nil {
+		return nil
+	}
+	defer store.Close()
+	var began time.Time
+	if isNew {
+		began = time.UnixMilli(j.SubmittedMs)
+	}
+	stored, _ := curves.ReadRunSince(ctx, store, int(j.Run), began)
+	return stored
+}
+
+// listCurves returns the curves that the dashboard shows, which cover the whole run. If the store
+// lacks the loss or the speed, the steps of this command stand in.
+func (r *Report) listCurves() (list []api.Curve) {
+	for _, s := range r.curves {
+		s = s.Reduce(pagePoints)
+		c := api.Curve{Name: s.Name, Values: s.Values}
+		for _, step := range s.Steps {
+			c.Steps = append(c.Steps, int64(step))
+		}
+		list = append(list, c)
+	}
 	loss := api.Curve{Name: "loss"}
 	for _, s := range r.Trace {
 		if !s.Uncounted {
 			loss.Steps, loss.Values = append(loss.Steps, int64(s.Step)), append(loss.Values, s.Loss)
 		}
 	}
-	list := []api.Curve{loss, averageSpeed(r.Trace)}
-	for _, s := range r.curves {
-		if curves.IsScore(s.Name) {
-			c := api.Curve{Name: s.Name, Values: s.Values}
-			for _, step := range s.Steps {
-				c.Steps = append(c.Steps, int64(step))
-			}
-			list = append(list, c)
+	for _, traced := range []api.Curve{loss, averageSpeed(r.Trace)} {
+		if !slices.ContainsFunc(list, func(c api.Curve) bool { return c.Name == traced.Name }) {
+			list = append(list, traced)
 		}
 	}
 	return list
 }
+
+// pagePoints bounds the points of each stored curve on the page.
+const pagePoints = 2000
 
 // A window of the speed curve has at least speedSteps steps, so that the curve shows the speed of
 // the gang and not the jitter of single steps. The curve of a long run has up to speedWindows
@@ -114,5 +143,10 @@ func (r *Report) writePageFile(dir string) error {
 	if err := r.WritePage(&b); err != nil {
 		return err
 	}
-	return atomicfile.WriteFile(filepath.Join(dir, pageFile), b.Bytes(), 0o666)
+	file := filepath.Join(dir, pageFile)
+	if err := atomicfile.WriteFile(file, b.Bytes(), 0o666); err != nil {
+		return err
+	}
+	r.page = file
+	return nil
 }

@@ -44,7 +44,8 @@ type Report struct {
 	recalled    bool            // FinalLoss is that of an earlier command
 	lacksLoss   bool            // the run made no step, and found no record of the last one
 	noun        string          // of UsersPerS; empty means "users"
-	curves      []curves.Series // of a program, from its store
+	curves      []curves.Series // from the store
+	page        string          // the file of WritePage; empty: none was written
 	workerNotes int             // the last of Notes, which Print leaves to the progress
 	job         *rpcpb.JobInfo  // as the coordinators described it last; nil: no job was submitted
 }
@@ -157,6 +158,9 @@ func (r *Report) Print(w io.Writer) error {
 		}
 	}
 	fmt.Fprintf(w, "state digest  %s\ncheckpoint    %s\n", r.StateDigest, r.Checkpoint)
+	if r.page != "" {
+		fmt.Fprintf(w, "report        %s\n", r.page)
+	}
 	for _, g := range r.Generations {
 		fmt.Fprintf(w, "generation %-3d%s\n", g.Number, g.Reason)
 	}

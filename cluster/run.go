@@ -85,9 +85,8 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	} else if err := backends.RecordResult(p.Dir, r.report.Checkpoint); err != nil {
 		p.Show.Note(err.Error()) // the store records the result too
 	}
-	if p.Job.What.HasProgram() && ctx.Err() == nil {
-		// After an error the page has fewer curves.
-		r.report.curves, _ = runs.ReadRunCurves(ctx, p.Opener, p.Job.How.Store, int(r.job.GetRun()))
+	if r.job != nil && ctx.Err() == nil {
+		r.report.curves = readCurves(ctx, p.Opener, p.Job.How, r.job, p.start.URL == "" || p.start.Forked)
 	}
 	for _, e := range []error{began, writeState(p.Dir, state), r.losses.Close(), r.report.writePageFile(p.Dir)} {
 		if e != nil {

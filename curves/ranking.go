@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -67,7 +68,7 @@ func ReadRunRanking(
 ) (r Ranking, damage error) {
 	var files [][]event
 	for _, stored := range runs {
-		more, err := readFiles(ctx, stored.Store, stored.Run)
+		more, err := readFiles(ctx, stored.Store, stored.Run, time.Time{})
 		if more == nil {
 			return r, err
 		} else if err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -33,7 +34,13 @@ func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
 // ReadRun is Read for one of the runs in a store, by its number: see checkpoints.Origin. A file
 // that records no run counts for every run, and the run 0 stands for all files.
 func ReadRun(ctx context.Context, store checkpoints.Store, run int) ([]Series, error) {
-	files, err := readFiles(ctx, store, run)
+	return ReadRunSince(ctx, store, run, time.Time{})
+}
+
+// ReadRunSince is ReadRun for a run that began at a known time on its workers' clock. It does not
+// fetch the files that were written before.
+func ReadRunSince(ctx context.Context, store checkpoints.Store, run int, began time.Time) ([]Series, error) {
+	files, err := readFiles(ctx, store, run, began)
 	if files == nil {
 		return nil, err
 	}
@@ -42,7 +49,7 @@ func ReadRun(ctx context.Context, store checkpoints.Store, run int) ([]Series, e
 
 // readFiles returns the events of each file, the oldest file first. After damage or a denial it
 // returns them with an error, and after other errors nil. The files of other runs have no events.
-func readFiles(ctx context.Context, store checkpoints.Store, run int) ([][]event, error) {
+func readFiles(ctx context.Context, store checkpoints.Store, run int, began time.Time) ([][]event, error) {
 	objects, err := store.List(ctx, Dir+"/")
 	if err != nil {
 		return nil, fmt.Errorf("list curves: %w", err)
@@ -51,7 +58,8 @@ func readFiles(ctx context.Context, store checkpoints.Store, run int) ([][]event
 	reading, ctx := errgroup.WithContext(ctx)
 	reading.SetLimit(readers)
 	for i, o := range objects {
-		if !strings.Contains(o.Name, "tfevents") {
+		written, _, hasTime := parseName(o.Name)
+		if !strings.Contains(o.Name, "tfevents") || hasTime && written < began.Unix() {
 			continue
 		}
 		reading.Go(func() error {

@@ -69,8 +69,9 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 			byName[c.Name][i] = c
 		}
 	}
+	steps := spanSteps(slices.Concat(slices.Collect(maps.Values(byName))...))
 	for _, name := range slices.SortedFunc(maps.Keys(byName), compareNames) {
-		v.Plots = append(v.Plots, newPlot(name, name == "loss", byName[name], nil))
+		v.Plots = append(v.Plots, newPlot(name, name == "loss", byName[name], steps, nil))
 		for i, c := range byName[name] {
 			v.Data.Curves = append(v.Data.Curves, namedCurve{c, v.Jobs[i].Name + " " + v.Jobs[i].ID})
 		}

@@ -3,6 +3,7 @@ package gateway
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
@@ -13,6 +14,7 @@ import (
 type plot struct {
 	Name, Title   string
 	Wide          bool
+	IsLogarithmic bool
 	Rows, Columns []string // labels, evenly apart: from top to bottom, from left to right
 	Lines, Dots   []string // paths
 	Marks         []mark
@@ -32,20 +34,52 @@ type mark struct {
 // drawnPoints is about the number of pixels of a picture.
 const drawnPoints = 800
 
-// newPlot draws curves, and marks at steps. Marks at steps without a curve are left out.
-func newPlot(name string, wide bool, curves []api.Curve, marks []stepMark) plot {
-	p := plot{Name: name, Title: titleOf(name), Wide: wide}
-	x, y := newSpan(), newSpan()
+// spanSteps returns the range of steps that the pictures of some curves share.
+func spanSteps(curves []api.Curve) span {
+	steps := newSpan()
 	for _, c := range curves {
-		for i, v := range c.Values {
-			x.include(float64(c.Steps[i]))
-			y.include(v)
+		for _, step := range c.Steps {
+			steps.include(float64(step))
+		}
+	}
+	return steps
+}
+
+// flatRatio is the ratio of the highest value to the median above which a linear scale would press
+// half of a curve into a few pixels.
+const flatRatio = 50
+
+// needsLogarithm reports whether curves have a peak that hides the rest, and only positive values.
+func needsLogarithm(curves []api.Curve) bool {
+	var values []float64
+	for _, c := range curves {
+		values = append(values, c.Values...)
+	}
+	values = slices.DeleteFunc(values, func(v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
+	slices.Sort(values)
+	return len(values) > 0 && values[0] > 0 && values[len(values)-1] > flatRatio*values[len(values)/2]
+}
+
+// newPlot draws curves and marks over the range of steps x. Marks outside of it are left out.
+func newPlot(name string, wide bool, curves []api.Curve, x span, marks []stepMark) plot {
+	p := plot{Name: name, Title: titleOf(name), Wide: wide, IsLogarithmic: needsLogarithm(curves)}
+	scale := func(v float64) float64 { return v }
+	if p.IsLogarithmic {
+		scale = math.Log10
+	}
+	y := newSpan()
+	for _, c := range curves {
+		for _, v := range c.Values {
+			y.include(scale(v))
 		}
 	}
 	if x.empty() || y.empty() {
 		return p
 	}
 	for _, v := range y.roundOut(4) {
+		if p.IsLogarithmic {
+			v = math.Pow(10, v)
+		}
 		p.Rows = append([]string{formatNumber(v)}, p.Rows...)
 	}
 	for i := range 5 {
@@ -62,7 +96,7 @@ func newPlot(name string, wide bool, curves []api.Curve, marks []stepMark) plot 
 			if math.IsNaN(v) || math.IsInf(v, 0) {
 				continue
 			}
-			at := coordinate(plotWidth*x.share(float64(c.Steps[i]))) + " " + coordinate(plotHeight*(1-y.share(v)))
+			at := coordinate(plotWidth*x.share(float64(c.Steps[i]))) + " " + coordinate(plotHeight*(1-y.share(scale(v))))
 			if line.Len() == 0 {
 				line.WriteString("M" + at)
 			} else {

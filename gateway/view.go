@@ -107,8 +107,9 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 	v.Checkpoints = slices.Clone(j.Checkpoints)
 	slices.Reverse(v.Checkpoints)
 	v.Data.Marks = markGenerations(&j)
+	steps := spanSteps(curves)
 	for _, c := range orderCurves(curves) {
-		v.Plots = append(v.Plots, newPlot(c.Name, c.Name == "loss", []api.Curve{c}, v.Data.Marks))
+		v.Plots = append(v.Plots, newPlot(c.Name, c.Name == "loss", []api.Curve{c}, steps, v.Data.Marks))
 		v.Data.Curves = append(v.Data.Curves, namedCurve{Curve: c})
 	}
 	v.specText = showSpec(j.Spec)

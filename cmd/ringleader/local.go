@@ -46,7 +46,7 @@ directory then contains:
                 how.store
   logs/         logs of the processes
   loss.csv      loss, learning rate, norm of the gradient and speed of each step
-  report.html   speed, generations and faults of the run
+  report.html   curves, generations and faults of the run
   state         running, succeeded, failed or cancelled
 
 If a worker dies, the others go on. If none is left, the workers restart from the newest

@@ -23,8 +23,19 @@ function smooth(values, weight) {
   });
 }
 
-// The browser remembers the scale for each name of a curve.
-const isLogarithmic = name => localStorage.getItem(`log ${name}`) === 'true';
+// The browser remembers the scale for each name of a curve. Until then, the server chooses it.
+function isLogarithmic(name) {
+  const chosen = localStorage.getItem(`log ${name}`);
+  if (chosen != null) return chosen === 'true';
+  return [...document.querySelectorAll('figure[data-log]')].some(f => f.dataset.curve === name);
+}
+
+// shareSteps gives all pictures the same range of steps, so that their events line up.
+function shareSteps() {
+  const ends = plots.flatMap(({curves: [steps]}) => steps.length ? [steps[0], steps.at(-1)] : []);
+  const range = {min: Math.min(...ends), max: Math.max(...ends)};
+  if (range.min < range.max) plots.forEach(p => p.chart.setScale('x', {...range}));
+}
 
 // arrange returns the data of a picture: the steps, the values of each curve, and their means.
 function arrange(name, [steps, ...values]) {
@@ -90,14 +101,17 @@ function drawPlots(shown = new Map()) {
     node.classList.add('drawn');
     const axis = {stroke: css('--soft'), grid: {stroke: css('--faint'), width: 1}, ticks: {show: false}, font: '11px system-ui, sans-serif'};
     const reading = figure.querySelector('.reading');
+    reading.textContent = '';
     const chart = new uPlot({
-      width: node.clientWidth, height, scales: {x: {time: false}, y: {distr: isLogarithmic(name) ? 3 : 1}}, legend: {show: false}, padding: [8, 18, 0, 0],
+      width: node.clientWidth, height, scales: {x: {time: false, range: (_, min, max) => min < max ? [min, max] : [min - 1, max + 1]}, y: {distr: isLogarithmic(name) ? 3 : 1}}, legend: {show: false}, padding: [8, 18, 0, 0],
       cursor: {sync: {key: 'steps'}, points: {size: 6}}, series: [{}, ...series],
       axes: [{...axis, grid: {show: false}, size: 26}, {...axis, size: 52, values: (_, ticks) => ticks.map(formatTick)}],
       hooks: {draw: [u => drawMarks(u, marks ?? [])], setCursor: [u => { reading.textContent = describeCursor(u, own.length); }]},
     }, arrange(name, joined), node);
+    chart.over.addEventListener('dblclick', shareSteps);
     plots.push({node, chart, height, name, curves: joined});
   }
+  shareSteps();
 }
 
 // describeCursor returns the step under the mouse, and the values there.
@@ -133,6 +147,7 @@ function addPoint(point) {
     p.curves = [[...steps, point.step], [...values, point[p.name]]];
     p.chart.setData(arrange(p.name, p.curves));
   }
+  shareSteps();
 }
 
 // replacePart puts a new version of a part of the page in the place of the old one.
