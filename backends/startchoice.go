@@ -283,7 +283,7 @@ func (s *situation) findResumed(resumed Resume) *storedCheckpoint {
 			continue
 		}
 		// On a new cluster, a key may be reused for a job from a different origin.
-		hasOrigin := c.origin == nil || c.origin.Resume == s.ResumeName
+		hasOrigin := c.run.Origin == nil || c.run.Origin.Resume == s.ResumeName
 		isContinued := s.Continues && c.ofAttempt && (hasOrigin || c.run.Newest().Step == c.step)
 		if resumed.run != nil && c.run.Origin.IsSameRun(resumed.run) || isContinued {
 			named = cmp.Or(named, c)
