@@ -85,6 +85,17 @@ mail() { cat; echo "mailed: $2"; }
 export -f mail
 `,
 		after: `bash night.sh "$(date +%F)"
+winner=new-$(date +%G-W%V)
+test "$(cat published)" = "$winner"
+rm done-*
+bash week.sh "${winner#new-}"
+cp job.yaml gentle.yaml
+sed -i 's/  shards: 1/&\n  optimizer: {lr: 50}/' job.yaml
+bash week.sh worse
+mv gentle.yaml job.yaml
+test "$(cat published)" = "$winner"
+ringleader checkpoint export old-worse --out scored.safetensors
+cmp scored.safetensors weekly.safetensors
 good=$(readlink -e model.safetensors)
 sed -i 's/noise: 0/noise: 9/' job.yaml
 if bash night.sh noisy; then false; fi
