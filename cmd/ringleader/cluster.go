@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +66,7 @@ func clusterCommand(cmd *cobra.Command, ids listFunc, do func(ctx context.Contex
 	var cluster clusterFlags
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return cluster.withClient(func(cl *client.Client) error {
-			var answer bytes.Buffer
+			answer := bufferedOutput{target: cmd.OutOrStdout()}
 			err := exitcode.WithStatus(do(cmd.Context(), cl, args, &answer))
 			_, failure := answer.WriteTo(cmd.OutOrStdout())
 			return errors.Join(err, failure)

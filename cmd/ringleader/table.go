@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
@@ -13,8 +14,17 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
+// bufferedOutput collects text that will be written to a target.
+type bufferedOutput struct {
+	bytes.Buffer
+	target io.Writer
+}
+
 // terminalWidth returns the columns of the terminal behind w, or 0 if w is no terminal.
 func terminalWidth(w io.Writer) int {
+	if buffer, ok := w.(*bufferedOutput); ok {
+		w = buffer.target
+	}
 	if f, ok := printable.Unwrap(w).(interface{ Fd() uintptr }); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
 			return width
