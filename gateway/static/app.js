@@ -23,6 +23,12 @@ function smooth(values, weight) {
   });
 }
 
+// On a logarithmic scale, an ordinary mean would draw one spike as a long slope.
+function smoothLogarithms(values, weight) {
+  const logarithms = values.map(v => v == null ? null : Math.log(v));
+  return smooth(logarithms, weight).map(v => v == null ? null : Math.exp(v));
+}
+
 // The browser remembers the scale for each name of a curve. Until then, the server chooses it.
 function isLogarithmic(name) {
   const chosen = localStorage.getItem(`log ${name}`);
@@ -41,7 +47,8 @@ function shareSteps() {
 function arrange(name, [steps, ...values]) {
   const weight = readWeight();
   if (isLogarithmic(name)) values = values.map(curve => curve.map(v => v > 0 ? v : null));
-  return name === smoothed ? [steps, ...values, ...values.map(v => smooth(v, weight))] : [steps, ...values];
+  const average = isLogarithmic(name) ? smoothLogarithms : smooth;
+  return name === smoothed ? [steps, ...values, ...values.map(v => average(v, weight))] : [steps, ...values];
 }
 
 function addSlider(caption) {
