@@ -200,7 +200,7 @@ func (s *site) askServer(address string) string {
 	client := http.Client{Timeout: limit, Transport: &http.Transport{DisableKeepAlives: true}}
 	var answer struct{ Items json.RawMessage }
 	noError(s.T, cluster.Poll(s.Context(), limit, "the server answers", func(context.Context) (bool, error) {
-		response, err := client.Post("http://"+address+"/v1/recommend", "application/json", strings.NewReader(`{"user": "u7", "count": 5}`))
+		response, err := client.Post("http://"+address+"/v1/recommend", "application/json", strings.NewReader(`{"user": "user000007", "count": 5}`))
 		if err != nil {
 			return false, err
 		}

@@ -225,6 +225,7 @@ func (m *model) remember(c Command, now Inputs, e expectation, got Outcome) *run
 		m.outputs[got.Output] = r
 	}
 	m.hasStopped = m.hasStopped || got.Final == ""
+	m.trained = append(m.trained, r)
 	r.written = append(r.written, got.Written...)
 	for _, checkpoint := range got.Written {
 		if stepOf(checkpoint) > r.highest() {
@@ -279,6 +280,7 @@ func (m *model) checkSuccess(c Command, r *run, final string) *Violation {
 	r.ends = append(r.ends, step)
 	if step != c.StopAt && c.Release != Release08 {
 		if r.completion == "" {
+			r.completedBy = len(m.trained)
 			r.lastWriter = c.Name
 		}
 		r.completion = final

@@ -73,7 +73,9 @@ func (m *model) checkDamagedWeights(damaged ...string) *Violation {
 // file says that r has completed.
 func (m *model) checkDamagedOrigin(r *run) *Violation {
 	isShared := m.findRun(func(other *run) bool { return other != r && slices.Contains(other.checkpoints, r.completion) }) != nil
-	if isShared || m.stored[len(m.stored)-1] != r.completion {
+	isEarlier := func(other *run) bool { return slices.Index(m.runs, other) < slices.Index(m.runs, r) }
+	sinceCompletion := m.trained[r.completedBy:]
+	if isShared || slices.ContainsFunc(sinceCompletion, isEarlier) || m.stored[len(m.stored)-1] != r.completion {
 		return nil // the times of the files do not show that it is the newest
 	}
 	if m.findRun(func(other *run) bool { return other.after > r.after && other.highest() >= r.highest() }) != nil {

@@ -14,6 +14,7 @@ type run struct {
 	written     []string // all checkpoints that it has ever written
 	checkpoints []string // the written ones that it has not deleted
 	completion  string   // the checkpoint of its very last step, once a command has reported it
+	completedBy int      // the number of commands that had trained by then
 	lastWriter  string   // the name of the command that wrote its highest step
 	ends        []int    // the steps at which its commands have succeeded
 
@@ -73,6 +74,7 @@ type model struct {
 	runs     []*run // in the order in which they began
 	promises []promise
 	outputs  map[string]*run // by Outcome.Output, of the commands of the code under test
+	trained  []*run          // the run of each command
 	stored   []string        // the checkpoints in the store, in the order in which they appeared
 	// A command has been stopped, perhaps while it was about to replace the output.
 	hasStopped bool
