@@ -85,17 +85,29 @@ func (d *Dataset) ReadCounters(ctx context.Context) (*Counters, error) {
 		q := d.User(u)
 		c.AddActions(u, &q)
 	}
-	requests, err := d.LoadRequests(ctx, 0, d.meta.Users)
-	if err != nil {
+	if err := d.countImpressions(ctx, c); err != nil {
 		return nil, err
-	}
-	for _, q := range requests {
-		for i := q.Offset[q.Index]; i < q.Offset[q.Index+1]; i++ {
-			c.AddImpression(q.User[q.Index], q.Item[i], q.TimeMS[q.Index], q.Labels[i])
-		}
 	}
 	c.Seal()
 	return c, nil
+}
+
+func (d *Dataset) countImpressions(ctx context.Context, c *Counters) error {
+	count := func(r *Request) error {
+		for i, item := range r.Item {
+			c.AddImpression(int32(r.User), item, r.TimeMS, r.Labels[i])
+		}
+		return nil
+	}
+	if d.meta.RecordKey(rankingName) != "" {
+		return d.eachRequest(ctx, *c.ranking, count)
+	}
+	requests, err := d.LoadRequests(ctx, 0, d.meta.Users) // from the cache, unlike eachRequest
+	for _, ref := range requests {
+		request := ref.request(c.ranking)
+		_ = count(&request) // it never fails
+	}
+	return err
 }
 
 // AddActions adds the positive actions of a user.

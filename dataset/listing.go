@@ -4,13 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
-
-	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // The files of the Listing, below GrowthDir.
@@ -50,8 +46,11 @@ func (l *Listing) validate(items int) error {
 // so the entry times may be missing. Without the retirements, lists would have retired items.
 func (d *Dataset) readListing(ctx context.Context) error {
 	err := d.readListingFile(ctx, EnteredName)
-	d.lacksEntries = errors.Is(err, fs.ErrNotExist) || errors.Is(err, object.ErrNotExist)
+	d.lacksEntries = isMissing(err)
 	if err != nil && !d.lacksEntries {
+		return fmt.Errorf("read the items' entry times: %w", err)
+	}
+	if err := d.ReadRecord(ctx, ImportedName, &d.imported); err != nil && !isMissing(err) {
 		return fmt.Errorf("read the items' entry times: %w", err)
 	}
 	if err := d.readListingFile(ctx, RetiredName); err != nil {

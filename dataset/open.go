@@ -34,8 +34,9 @@ type Dataset struct {
 	texts      *mapping  // of the items; nil before they are loaded
 
 	listing      Listing
-	retired      []int32 // the keys of listing.RetiredMS, ascending
-	lacksEntries bool    // see LacksEntries
+	retired      []int32   // the keys of listing.RetiredMS, ascending
+	lacksEntries bool      // see LacksEntries
+	imported     *Imported // nil: no such record
 
 	requests []atomic.Pointer[RequestPart] // by file; nil before the file is loaded
 }

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,6 +52,9 @@ func (r RequestRef) request(of *Ranking) Request {
 // LoadRequests loads the requests of the users from..to-1, and returns them in the order of (user,
 // time). The data set must have requests.
 func (d *Dataset) LoadRequests(ctx context.Context, from, to int) (refs []RequestRef, err error) {
+	if len(d.requests) < len(d.meta.Ranking.Files) {
+		return nil, fmt.Errorf("load requests of %s: they are kept only for serving; expected an import", d.src.URL())
+	}
 	d.loading.Lock()
 	defer d.loading.Unlock()
 	files, first := d.meta.Ranking.Files, 0
@@ -114,9 +118,10 @@ func (d *Dataset) SpaceVectors(ctx context.Context, v UserVector) (Vectors, erro
 
 // checkSpace checks that there is a vector of each item in the space of a representation of users.
 func (m *Meta) checkSpace(v UserVector, items Vectors) error {
-	if items.Rows != m.Items || items.Cols != v.Dim {
+	rows := cmp.Or(m.Fitted, m.Items) // kept requests know only the import's items
+	if items.Rows != rows || items.Cols != v.Dim {
 		return fmt.Errorf("%s has %d vectors of %d: want %d of %d",
-			v.Items.Name, items.Rows, items.Cols, m.Items, v.Dim)
+			v.Items.Name, items.Rows, items.Cols, rows, v.Dim)
 	}
 	return nil
 }

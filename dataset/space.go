@@ -44,7 +44,7 @@ func newSpace(items *texts, v Vectors) Space {
 		item int
 	}
 	var least []hashed
-	for i := range items.count() {
+	for i := range min(items.count(), v.Rows) {
 		x := hashed{xxhash.Sum64(items.column(i, 0)), i}
 		if len(least) == spaceProbes && x.hash >= least[spaceProbes-1].hash {
 			continue

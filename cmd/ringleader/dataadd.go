@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"reflect"
 
 	"github.com/spf13/cobra"
 
@@ -34,6 +33,9 @@ complete" store no options, so repeat the import's flags.
 Rows that are already in DATA count once, and late rows are inserted in time order. The
 cut of NEW is where its traffic ends, so a job trains on everything. A SOURCE without rows is a
 day without actions.
+
+With --daily-logs, NEW records which logs it has, so the next call makes up for a night
+that was missed or a log that came late.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be
 recommended before their first action.
@@ -85,6 +87,8 @@ out of all later sources.`,
 	f.StringVar(&o.RetireItems, "retire-items", "", "FILE: ids of items that must no longer be recommended")
 	f.StringVar(&o.RestoreItems, "restore-items", "", "FILE: ids of retired items that may be recommended again")
 	f.StringVar(&o.EraseUsers, "erase-users", "", "FILE: ids of users whose rows are removed, now and from later sources")
+	f.StringVar(&o.DailyLogs, "daily-logs", "", "DIR: add the logs in this folder that DATA lacks; their names begin with a date, as in 2025-04-21.csv")
+	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs (required with it)")
 	addCacheFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)
 }
@@ -108,7 +112,7 @@ func confirmRepeat(
 	if err != nil {
 		return there, refusal
 	}
-	if again.Digest != there.Digest || there.Growth == nil || !reflect.DeepEqual(again.Growth.Files, there.Growth.Files) {
+	if !again.Repeats(&there) {
 		return there, fmt.Errorf("%w; its data set differs from the result of this command", refusal)
 	}
 	store, err := opener.OpenStore(ctx, out)

@@ -55,6 +55,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	addTowersFlag(cmd, &o.TowersOnly)
 	addScoreFlag(cmd, &o.Score)
 	addProgramsFlag(cmd)
+	f.StringVar(&o.BlockedItems, "blocked-items", "", "FILE: ids of items to leave out of every list, one on each line; read again every second")
 	f.DurationVar(&o.Reload, "reload", 10*time.Second, "DURATION: look for other data and newer checkpoints this often; 0: never")
 	f.IntVar(&o.Queue, "queue", 256, "N: waiting requests; further ones get status 429")
 	f.DurationVar(&o.Deadline, "deadline", time.Second, "DURATION: a request without an answer by then gets status 504")

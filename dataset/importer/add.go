@@ -28,6 +28,10 @@ type AddOptions struct {
 	// These name text files with one id on each line, and may be empty. A retired item appears in
 	// no list until it is restored. An erased user's rows are left out, also from later sources.
 	RetireItems, RestoreItems, EraseUsers string
+
+	// DailyLogs is a local folder of logs whose names begin with a date. Those up to the date Until
+	// that the data set lacks are added. For a query they are the first source, all together.
+	DailyLogs, Until string
 }
 
 // Add writes a new data set with all of an old one, and the actions of further logs. Items, action
@@ -42,6 +46,9 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 	}()
 	if !(o.KeepDays >= 0 && o.KeepDays <= 36600) {
 		return meta, fmt.Errorf("keep-days %g: want 0 (for all) to 36600", o.KeepDays)
+	}
+	if err := o.checkDailyLogs(); err != nil {
+		return meta, err
 	}
 	if meta, err = dataset.ReadMeta(ctx, old); err != nil {
 		return meta, err
@@ -129,15 +136,18 @@ func (a *addition) writeFolder(ctx context.Context, data *dataset.Dataset, out *
 		return *a.old, err
 	}
 	g.say = func(what, format string, args ...any) { db.decide(&a.Options, what, format, args...) }
-	err = a.readLists(ctx, g)
+	err = a.eraseListedUsers(ctx, g)
 	if err == nil {
 		err = a.readLogs(ctx, db, g)
+	}
+	if err == nil {
+		err = a.readItemLists(g)
 	}
 	if err := errors.Join(err, db.close()); err != nil {
 		return *a.old, err
 	}
-	if a.old.Ranking != nil {
-		g.say("requests", "left out; a ranker needs an import with the option requests")
+	if a.old.HasImpressions() {
+		g.userNumbers = map[string]int{}
 	}
 	g.options, g.name, g.sources = a.options, a.Name, listSources(&a.Options)
 	g.evalDays, g.keepDays, g.findsStrays = a.EvalDays, a.KeepDays, true
@@ -162,30 +172,20 @@ func (a *addition) chooseCut(g *growth, firstMS, lastMS int64) (cutMS int64, err
 	return cutMS, nil
 }
 
-// readLists gives a growth the items to retire and to restore, and erases users from it.
-func (a *addition) readLists(ctx context.Context, g *growth) (err error) {
-	g.retire, err = readIDList("retire-items", a.RetireItems)
-	if err != nil {
-		return err
-	}
-	g.restore, err = readIDList("restore-items", a.RestoreItems)
-	if err != nil {
-		return err
-	}
-	users, err := readIDList("erase-users", a.EraseUsers)
-	if err != nil || users == nil {
-		return err
-	}
-	unknown, err := g.eraseUsers(ctx, users)
-	if len(unknown) > 0 { // only logged: dataset.json must not have the id
-		a.Log(fmt.Sprintf("unknown: %d of %d ids of the option erase-users are not in the data set, such as %q", len(unknown), len(users), unknown[0]))
-	}
-	return err
-}
-
 // readLogs adds the sources, the items and the vectors to the pool of a growth.
 func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error {
 	o := &a.Options
+	if a.DailyLogs != "" {
+		logs, err := a.chooseDailyLogs(g)
+		if err != nil {
+			return fmt.Errorf("daily-logs: %w", err)
+		}
+		if len(logs) == 0 && o.SQL != "" {
+			o.Sources = nil // the query has no first source
+		}
+		o.Sources = append(logs, o.Sources...)
+		db.joinedSources = len(logs)
+	}
 	db.adding, db.timeFormat = true, cmp.Or(o.TimeFormat, a.options.FoundFormat)
 	hasRows, err := a.readActions(ctx, db, g)
 	if err != nil {
@@ -241,7 +241,7 @@ func (a *addition) readActions(ctx context.Context, db *database, g *growth) (ha
 			return true, a.checkActions(ctx, db)
 		}
 		// An empty file says nothing about the other sources of a query.
-		isEmpty := errors.Is(err, errNoRows) || errors.Is(err, errEmptyFile) && (o.SQL == "" || len(o.Sources) == 1)
+		isEmpty := errors.Is(err, errNoRows) || errors.Is(err, errEmptyFile) && (o.SQL == "" || len(o.Sources) == max(1, db.joinedSources))
 		if !isEmpty {
 			return false, err
 		}

@@ -43,6 +43,8 @@ type database struct {
 
 	options stored // of an import
 	adding  bool   // the sources are added to a data set
+	// joinedSources is the number of sources that together are the first one of a query; 0: one.
+	joinedSources int
 
 	firstMS, lastMS int64 // of the table actions
 }

@@ -75,6 +75,7 @@ func (g *growth) eraseUsers(ctx context.Context, ids []string) (unknown []string
 	err = g.old.EachUser(ctx, func(s dataset.Sequence) error {
 		if g.isErased(s.ID) {
 			delete(unseen, hashErased(s.ID, anySpelling))
+			g.markUsed(s.Item)
 			g.erasedActions += int64(len(s.Item))
 		} else {
 			g.keptFirstMS = min(g.keptFirstMS, s.TimeMS[0])

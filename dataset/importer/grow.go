@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
@@ -33,6 +35,13 @@ type growth struct {
 	erasedActions   int64          // of the old data set, with its late ones
 	// time range of the old data set without the erased users
 	keptFirstMS, keptLastMS int64
+
+	// These records of the old data set are continued for the new one.
+	imported *dataset.Imported // nil: unknown
+	restored dataset.Restored
+	logs     *addedLogs // nil: none
+	// userNumbers gets the new number of each user. It is nil unless impressions are kept.
+	userNumbers map[string]int
 
 	meta           dataset.Meta    // of the new data set
 	listing        dataset.Listing // of the new data set
@@ -62,6 +71,14 @@ func openGrowth(ctx context.Context, old *dataset.Dataset) (*growth, error) {
 	g.erased, err = old.ReadErased(ctx)
 	if err != nil {
 		return nil, err
+	}
+	g.restored = dataset.Restored{}
+	err = errors.Join(old.ReadRecord(ctx, dataset.RestoredName, &g.restored), old.ReadRecord(ctx, dataset.LogsName, &g.logs))
+	if err != nil {
+		return nil, err
+	}
+	if imported := old.Imported(); imported != nil {
+		g.imported = &dataset.Imported{EndMS: imported.EndMS, Used: slices.Clone(imported.Used)}
 	}
 	g.keptFirstMS = m.FirstMS
 	g.keptLastMS = m.LastMS
@@ -115,11 +132,31 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 	if err == nil {
 		err = errors.Join(w.Late(late), w.Listing(g.listing), w.Erased(g.erased), g.options.writeTo(w))
 	}
+	if err == nil {
+		err = g.writeRecords(ctx, w)
+	}
 	if err != nil {
 		return g.meta, errors.Join(err, w.Abort())
 	}
 	w.SetImport(lines())
 	return w.Close(ctx)
+}
+
+// writeRecords writes what the next addition and a server need beside the listing.
+func (g *growth) writeRecords(ctx context.Context, w *dataset.Writer) error {
+	err := errors.Join(w.Record(dataset.ImportedName, g.imported), w.Record(dataset.RestoredName, g.restored), w.Record(dataset.LogsName, g.logs))
+	if err != nil || g.userNumbers == nil {
+		return err
+	}
+	impressions, err := w.KeepRequests(ctx, g.old, g.userNumbers)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, object.ErrNotExist) {
+		g.say("requests", "left out, because this copy of the data set lacks their files; no ranker can be served on the result")
+		return nil
+	} else if err != nil {
+		return err
+	}
+	g.say("requests", "%d impressions kept for serving a ranker; training one needs an import with the option requests", impressions)
+	return nil
 }
 
 // planMeta decides on the catalogue, the vocabularies and the times of the new data set. It returns
@@ -198,11 +235,15 @@ func (g *growth) writeUsers(
 		g.added += int64(len(s.Item) - had)
 		g.backdateEntries(&s)
 		from := s.Past(g.keepMS)
+		g.markUsed(s.Item[:from])
 		if g.dropped += int64(from); from == len(s.Item) {
 			return nil
 		}
 		if s = s.Slice(from, len(s.Item)); !m.HoldsOut(s.ID) {
 			extension.Add(&s)
+		}
+		if g.userNumbers != nil {
+			g.userNumbers[s.ID] = users
 		}
 		users++
 		return w.User(s)

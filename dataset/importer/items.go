@@ -35,8 +35,9 @@ func (db *database) loadTexts(ctx context.Context, o *Options) error {
 	return db.exec(ctx, "CREATE TABLE described(id VARCHAR, text VARCHAR, interest VARCHAR)")
 }
 
-// describeItems creates the table described(id, text, interest, texts) with a row for each item of
-// the user's table. texts is the number of different texts and interests.
+// describeItems creates the table described(id, text, interest, texts, interests) with a row for
+// each item of the user's table. texts is the number of different pairs of a text and an interest,
+// and interests that of the interests alone.
 func (db *database) describeItems(ctx context.Context, o *Options) error {
 	source, reads, err := db.itemSource(ctx, o)
 	if err != nil {
@@ -53,12 +54,16 @@ func (db *database) describeItems(ctx context.Context, o *Options) error {
 	for _, c := range columns[2:] {
 		parts = append(parts, valueSQL(c.expression, c.kind))
 	}
-	query := fmt.Sprintf(`CREATE TABLE described AS SELECT id, text, interest, texts FROM (
-		SELECT id, text, interest, count(*) FILTER (text <> '') OVER (PARTITION BY id) AS texts, row_number() OVER (PARTITION BY id ORDER BY text = '', n DESC, text, interest) AS place FROM (
+	query := fmt.Sprintf(`CREATE TABLE described AS SELECT id, text, interest, texts, interests FROM (
+		SELECT id, text, interest, count(DISTINCT nullif(interest, '')) OVER (PARTITION BY id) AS interests,
+			count(*) FILTER (text <> '') OVER (PARTITION BY id) AS texts, row_number() OVER (PARTITION BY id ORDER BY text = '', n DESC, text, interest) AS place FROM (
 			SELECT id, text, interest, count(*) AS n FROM (SELECT %s AS id, concat_ws(' ', %s) AS text, coalesce(%s, '') AS interest FROM typed_items) GROUP BY ALL))
 		WHERE place = 1`, textSQL(columns[0].expression, columns[0].kind), strings.Join(parts, ", "), valueSQL(columns[1].expression, columns[1].kind))
 	if err := db.exec(ctx, query); err != nil {
 		return fmt.Errorf("items: %w", db.nameDamagedFile(ctx, err, reads...))
+	}
+	if err := db.noteDroppedInterests(ctx, o); err != nil {
+		return err
 	}
 	if err := db.joinAlike(ctx, o, "item", "table of items", "described", "id"); err != nil {
 		return err
@@ -73,6 +78,19 @@ func (db *database) describeItems(ctx context.Context, o *Options) error {
 		return err
 	}
 	return db.describeAlike(ctx, o, "interest")
+}
+
+// noteDroppedInterests tells which items have an interest that the catalogue does not keep.
+func (db *database) noteDroppedInterests(ctx context.Context, o *Options) error {
+	var items int64
+	var example, kept string
+	err := db.queryRow(ctx, `SELECT count(id), coalesce(min(id), ''), coalesce(arg_min(interest, id), '')
+		FROM described WHERE interests > if(interest = '', 0, 1)`, &items, &example, &kept)
+	if err == nil && items > 0 {
+		db.decide(o, "interests", "%d items have rows with different interests, and keep only one: %q keeps %q; "+
+			"a request's interests will not find them under the others, so list such items in allowed", items, example, kept)
+	}
+	return err
 }
 
 // compareItems tells which items of the log have no row in the table of items, and which have

@@ -10,11 +10,24 @@ import (
 // planEntries continues the old data set's entry times for a catalogue of some items. A new item
 // enters at the end of the data, unless backdateEntries finds an earlier action.
 func (g *growth) planEntries(items int, lastMS int64) {
+	if g.imported != nil {
+		g.imported.EndMS = min(g.imported.EndMS, g.endMS) // the import may have ended with a stray
+	}
 	for _, ms := range g.old.Listing().EnteredMS {
 		g.listing.EnteredMS = append(g.listing.EnteredMS, min(ms, lastMS))
 	}
 	for range items - g.old.Meta().Items {
 		g.listing.EnteredMS = append(g.listing.EnteredMS, g.endMS)
+	}
+}
+
+// markUsed remembers the items of actions that are removed, which may look untouched afterwards.
+func (g *growth) markUsed(items []int32) {
+	if g.imported == nil {
+		return
+	}
+	for _, item := range items {
+		g.imported.Used.Add(item)
 	}
 }
 
@@ -66,6 +79,7 @@ func (g *growth) planRetirements(catalogue *pool) error {
 			notRetired = append(notRetired, id)
 		}
 		restored[name] = true
+		g.restored[spelling.Canonical(name)]++
 		delete(sinceMS, name)
 	}
 	for _, id := range g.retire {

@@ -103,20 +103,25 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 	if err := checkCompressed(ctx, calls); err != nil {
 		return nil, err
 	}
+	var filled []readCall
 	for i := range calls {
 		if calls[i].function == "read_json" {
-			if err = db.addJSONColumns(ctx, &calls[i], skipBad); err != nil {
+			err = db.addJSONColumns(ctx, &calls[i], skipBad)
+			if errors.Is(err, errEmptyFile) && len(calls) > 1 {
+				continue // the other files may have rows
+			} else if err != nil {
 				return nil, err
 			}
 		}
 		if err := db.keepOwnColumns(ctx, &calls[i]); err != nil {
 			return nil, err
 		}
+		filled = append(filled, calls[i])
 	}
-	if len(calls) == 0 {
+	if len(filled) == 0 {
 		return nil, fmt.Errorf("%s: %w", sources[0], errEmptyFile)
 	}
-	return calls, nil
+	return filled, nil
 }
 
 var partition = regexp.MustCompile(`([^/=]+)=[^/]*/`)
@@ -217,8 +222,14 @@ func (db *database) loadSources(ctx context.Context, o *Options) (err error) {
 		db.reads, err = db.loadFiles(ctx, "src", o.Sources, o.CSV, o)
 		return err
 	}
-	for i, source := range o.Sources {
-		calls, err := db.loadFiles(ctx, fmt.Sprintf("src%d", i+1), []string{source}, o.CSV, o)
+	rest := o.Sources
+	for i := 0; len(rest) > 0; i++ {
+		sources := rest[:1]
+		if i == 0 {
+			sources = rest[:max(1, db.joinedSources)]
+		}
+		rest = rest[len(sources):]
+		calls, err := db.loadFiles(ctx, fmt.Sprintf("src%d", i+1), sources, o.CSV, o)
 		if err != nil {
 			return err
 		}

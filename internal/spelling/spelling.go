@@ -75,6 +75,14 @@ func Find[T any](n *Numbers, id string, lookUp func(id string) (T, bool)) (T, bo
 	return value, false
 }
 
+// Canonical returns one spelling for all ways to write a whole number, and any other id unchanged.
+func Canonical(id string) string {
+	if number, ok := WholeNumber(id); ok {
+		return number
+	}
+	return id
+}
+
 // FindName is Find for a short list of ids. It returns the stored id, or else the given one.
 func FindName(id string, stored []string) string {
 	if slices.Contains(stored, id) {

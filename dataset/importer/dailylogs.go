@@ -1,0 +1,115 @@
+package importer
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// addedLogs records which daily logs a data set has. It travels with the data set, so it stays true
+// when that is renamed, extended by hand, or replaced by an older one.
+type addedLogs struct {
+	From  string           `json:"from"`  // the logs of earlier days count as added
+	Sizes map[string]int64 `json:"sizes"` // by name; a log whose size changes is read again
+}
+
+func (o *AddOptions) checkDailyLogs() error {
+	switch _, isDay := findDay(o.Until); {
+	case o.DailyLogs == "" && o.Until == "":
+		return nil
+	case o.DailyLogs == "":
+		return fmt.Errorf("until %q: expected it only with the option daily-logs", o.Until)
+	case !isDay || len(o.Until) != len(time.DateOnly):
+		return fmt.Errorf("until %q: expected the last day of the option daily-logs, such as 2025-04-21", o.Until)
+	}
+	return nil
+}
+
+// findDay returns the date with which a name begins.
+func findDay(name string) (day string, found bool) {
+	day = name[:min(len(name), len(time.DateOnly))]
+	_, err := time.Parse(time.DateOnly, day)
+	return day, err == nil
+}
+
+// chooseDailyLogs returns the logs that the data set lacks, and adds them to its record.
+func (a *addition) chooseDailyLogs(g *growth) (paths []string, _ error) {
+	entries, err := os.ReadDir(a.DailyLogs)
+	if err != nil {
+		return nil, fmt.Errorf("%w; expected a folder on this machine", err)
+	}
+	if g.logs == nil || g.logs.Sizes == nil {
+		// The last day may be incomplete. Unlike the last action, the cut is never a stray.
+		g.logs = &addedLogs{From: time.UnixMilli(a.old.CutMS).UTC().Format(time.DateOnly), Sizes: map[string]int64{}}
+	}
+	var names, undated []string
+	hasLaterDay := false
+	for _, entry := range entries {
+		name := entry.Name()
+		day, isDated := findDay(name)
+		if !isDated && !isHidden(name) {
+			undated = append(undated, name)
+		}
+		if !isDated || day < g.logs.From || day > a.Until {
+			continue
+		}
+		path := filepath.Join(a.DailyLogs, name)
+		size, err := measureSource(path)
+		if err != nil {
+			return nil, err
+		}
+		if before, isAdded := g.logs.Sizes[name]; !isAdded || size != before {
+			g.logs.Sizes[name] = size
+			paths = append(paths, path)
+			names = append(names, name)
+			hasLaterDay = hasLaterDay || day > g.logs.From
+		}
+	}
+	missing := g.logs.listMissingDays(a.Until)
+	if len(missing) > 0 && missing[0] == a.Until && !hasLaterDay {
+		return nil, fmt.Errorf("%s has no new log: expected a name that begins with %s; an empty file is a day without actions", a.DailyLogs, a.Until)
+	}
+	g.say("logs", "%d to add: %.500s", len(names), strings.Join(names, " "))
+	if len(missing) > 0 {
+		g.say("missing", "%d days have no log, most recently %s; they are added once their logs arrive", len(missing), missing[0])
+	}
+	if len(undated) > 0 {
+		g.say("undated", "%d names in the folder of daily logs do not begin with a date and are not read, such as %q", len(undated), undated[0])
+	}
+	return paths, nil
+}
+
+// listMissingDays returns the days after l.From and up to until without a log, the latest first.
+func (l *addedLogs) listMissingDays(until string) (missing []string) {
+	added := map[string]bool{}
+	for name := range l.Sizes {
+		day, _ := findDay(name)
+		added[day] = true
+	}
+	first, _ := time.Parse(time.DateOnly, l.From) // both dates have been checked
+	last, _ := time.Parse(time.DateOnly, until)
+	for date := last; date.After(first); date = date.AddDate(0, 0, -1) {
+		if day := date.Format(time.DateOnly); !added[day] {
+			missing = append(missing, day)
+		}
+	}
+	return missing
+}
+
+// measureSource returns the size of a file, or of the files that the import reads in a folder.
+func measureSource(source string) (size int64, _ error) {
+	files, err := findFilesOf(source)
+	if err != nil {
+		return 0, err
+	}
+	for _, file := range files {
+		info, err := os.Stat(file)
+		if err != nil {
+			return 0, err
+		}
+		size += info.Size()
+	}
+	return size, nil
+}

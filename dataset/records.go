@@ -1,0 +1,94 @@
+package dataset
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/bitset"
+	"github.com/ringleader-dev/ringleader/internal/object"
+)
+
+// Records are JSON files below GrowthDir that one addition hands on to the next. They are not in
+// dataset.json, because earlier versions refuse unknown fields there.
+const (
+	ImportedName = "imported.json" // Imported
+	RestoredName = "restored.json" // Restored
+	LogsName     = "logs.json"     // the daily logs that the importer has added
+	rankingName  = "ranking.json"  // the Ranking of the kept requests
+)
+
+// Imported says when the items without Listing.EnteredMS entered the catalogue.
+type Imported struct {
+	EndMS int64 `json:"end_ms"` // of the import
+	// Used has the items that have lost an action since, and so cannot be new releases.
+	Used bitset.Set `json:"used,omitempty"`
+}
+
+// Restored counts how often each id has been restored. Times could not order a retirement and a
+// restoration, because the log's clock may stand still between them.
+type Restored map[string]int
+
+// Imported returns nil if the data set has grown without this record. Do not change the result.
+func (d *Dataset) Imported() *Imported {
+	if d.meta.Origin == "" {
+		return &Imported{EndMS: d.meta.LastMS}
+	}
+	return d.imported
+}
+
+// ReadRecord decodes a record. It leaves the value alone if the data set lists no such file.
+func (d *Dataset) ReadRecord(ctx context.Context, name string, value any) error {
+	text, err := d.ReadGrowthFile(ctx, name)
+	if err != nil || text == nil {
+		return err
+	}
+	if err := json.Unmarshal(text, value); err != nil {
+		return fmt.Errorf("%s/%s: %w", GrowthDir, name, err)
+	}
+	return nil
+}
+
+// Record writes a record, unless its value is nil or an empty map.
+func (w *Writer) Record(name string, value any) error {
+	text, err := json.Marshal(value)
+	if err != nil || string(text) == "null" || string(text) == "{}" {
+		return err
+	}
+	return w.GrowthFile(name, bytes.NewReader(text))
+}
+
+// RecordKey returns a fingerprint of one file below GrowthDir, or "" if there is no such file.
+func (m *Meta) RecordKey(name string) string { return m.findGrowthFile(name).SHA256 }
+
+// GrowthKey returns a fingerprint of all files below GrowthDir, which the digest does not cover.
+func (m *Meta) GrowthKey() string {
+	var key strings.Builder
+	for _, f := range m.growthFiles() {
+		key.WriteString(f.SHA256)
+	}
+	return key.String()
+}
+
+// Repeats tells whether an addition has made the same data set as an earlier one. If that has no
+// records at all, an earlier version may have written it, and the implicit ones are not compared.
+func (m *Meta) Repeats(earlier *Meta) bool {
+	isImplicit := func(f File) bool {
+		name := strings.TrimPrefix(f.Name, GrowthDir+"/")
+		return name == ImportedName || name == RestoredName || name == rankingName || strings.HasPrefix(name, RequestsDir+"/")
+	}
+	files := m.growthFiles()
+	if !slices.ContainsFunc(earlier.growthFiles(), isImplicit) {
+		files = slices.DeleteFunc(slices.Clone(files), isImplicit)
+	}
+	return m.Digest == earlier.Digest && earlier.Growth != nil && slices.Equal(files, earlier.growthFiles())
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, object.ErrNotExist)
+}
