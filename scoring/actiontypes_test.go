@@ -141,3 +141,19 @@ func TestBusyClientWithAWrongClockChangesNoCount(t *testing.T) {
 		t.Errorf("the fit ends at %d; want %d, and the same popularity as without the client", findEnd(d), findEnd(clean))
 	}
 }
+
+// No example of the fit has such an action, because no positive follows it.
+func TestActionAfterWhichUsersLeaveLowersItsItem(t *testing.T) {
+	const dislike = 2
+	s := newShop()
+	s.cut = s.days
+	s.moreTypes = 1
+	s.edit = func(_ int, q *dataset.Sequence) { q.Action[len(q.Action)-1] = dislike }
+	d := s.open(t)
+	l := fitWithNoise(t, d, &fit{threads: 2, rate: learningRate})
+	q := d.User(0)
+	const item = 15 // of a different group of users
+	if change := scoreByCounts(l, appendAction(l, q, item, dislike))[item] - scoreByCounts(l, q)[item]; change > -1 {
+		t.Errorf("a dislike changes the item's score by %g; expected a clear fall", change)
+	}
+}

@@ -19,7 +19,7 @@ import (
 )
 
 // FitVersion changes whenever FitNetwork or WeighTowers give other results. Caches depend on it.
-const FitVersion = 3
+const FitVersion = 4
 
 const (
 	fewestUsers            = 20      // from whom anything is learned
@@ -96,6 +96,7 @@ func (f *fit) fitOrFallBack(ctx context.Context, t *timeline) (*Network, error) 
 		fixed.Notes = []string{fixedWeights + ": the fit diverged"}
 		return fixed, nil
 	}
+	t.lowerDeadEnds(n, groups)
 	if t.isShort || t.endMS-t.moments[0] < dayMS {
 		n.Notes = []string{fmt.Sprintf("the log before the cut is short, so the score falls back to predicting the next %.4g hours",
 			float64(t.windowMS)/hourMS)}

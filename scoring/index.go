@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/bitset"
 )
 
 // The index is an inverted file (Jégou et al., "Product Quantization for Nearest Neighbor Search",
@@ -139,7 +140,20 @@ func (x *Searcher) scanLists(j int, q Query) error {
 		if err := x.scan(j, j+1, x.lists[i].blocks); err != nil {
 			return err
 		}
-		items += len(x.lists[i].items)
+		items += countUnblocked(x.lists[i].items, q.Blocked)
 	}
 	return nil
+}
+
+func countUnblocked(items []int32, blocked bitset.Set) int {
+	count := len(items)
+	if blocked == nil {
+		return count
+	}
+	for _, item := range items {
+		if blocked.Has(item) {
+			count--
+		}
+	}
+	return count
 }

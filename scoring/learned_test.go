@@ -37,6 +37,8 @@ type shop struct {
 	edit               func(user int, q *dataset.Sequence) // may be nil
 	moreTypes          int                                 // that are not positive
 	listing            dataset.Listing
+	hasGrown           bool
+	imported           *dataset.Imported
 }
 
 func newShop() shop {
@@ -80,6 +82,10 @@ func (s shop) open(t *testing.T) *dataset.Dataset {
 		users, lastMS = append(users, q), max(lastMS, slices.Max(q.TimeMS))
 	}
 	meta.CutMS = min(meta.CutMS, lastMS)
+	if s.hasGrown {
+		meta.Origin = "import"
+		meta.Fitted = 1
+	}
 	w, err := dataset.NewWriter(dir, meta)
 	noError(t, err)
 	for item := range s.items {
@@ -90,6 +96,7 @@ func (s shop) open(t *testing.T) *dataset.Dataset {
 	}
 	noError(t, w.Vectors(dataset.Vectors{Rows: s.items, Cols: 1, Data: slices.Repeat([]float32{1}, s.items)}, "ones"))
 	noError(t, w.Listing(s.listing))
+	noError(t, w.Record(dataset.ImportedName, s.imported))
 	_, err = w.Close(t.Context())
 	noError(t, err)
 	d, err := dataset.OpenAll(t.Context(), dataset.Dir(dir), t.TempDir())

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"sort"
+
+	"github.com/ringleader-dev/ringleader/internal/bitset"
 )
 
 // MaxQueries is the largest number of queries that are searched together.
@@ -24,6 +26,9 @@ type Query struct {
 	// Profile is the user's, in a search of the learned score. User then comes from its Widen, and
 	// the shortlist has whole scores in place of products.
 	Profile *Profile
+	// Blocked are items that the caller removes. They displace no other, and unlike Own they are
+	// not added to the shortlist, so many of them cost little. Twins may count them.
+	Blocked bitset.Set
 }
 
 // Shortlist has each item that can reach or tie the first Query.Count places.
@@ -106,18 +111,23 @@ type race struct {
 	isOpen     bool      // it needs the device's products
 	own        []int32   // ascending
 	best       []float32 // the highest products so far, as a heap with the lowest first
+	blocked    bitset.Set
 	margin     float32
 	contenders []int32
 	twins      map[int32]int32 // by contender
 }
 
-func (r *race) isOwn(item int32) bool {
-	_, found := slices.BinarySearch(r.own, item)
-	return found
+// competes tells whether an item can take one of the query's places from another.
+func (r *race) competes(item int32) bool {
+	if r.blocked.Has(item) {
+		return false
+	}
+	_, isOwn := slices.BinarySearch(r.own, item)
+	return !isOwn
 }
 
 func (x *Searcher) beginRace(r *race, q Query) {
-	*r = race{own: append(r.own[:0], q.Own...), best: r.best[:0], contenders: r.contenders[:0]}
+	*r = race{own: append(r.own[:0], q.Own...), blocked: q.Blocked, best: r.best[:0], contenders: r.contenders[:0]}
 	slices.Sort(r.own)
 	r.own = slices.DeleteFunc(slices.Compact(r.own), func(item int32) bool { return !x.has(item) })
 	switch scale := x.longest * measureLength(q.User); {
@@ -137,7 +147,7 @@ func (x *Searcher) beginRace(r *race, q Query) {
 // equal items would be contenders.
 func (r *race) enterHead(items []int32, products []float64, p *Profile) {
 	for place, item := range items {
-		if score := float32(products[place] + p.relatedBonus(item)); score > r.best[0] && !r.isOwn(item) {
+		if score := float32(products[place] + p.relatedBonus(item)); score > r.best[0] && r.competes(item) {
 			raiseLowest(r.best, float32(products[place]+p.Bonus(item)))
 		}
 	}
@@ -150,7 +160,7 @@ func (x *Searcher) listTies(r *race, count int) {
 		n := sort.Search(len(rest), func(i int) bool { return x.trendOf(rest[i]) != x.trendOf(rest[0]) })
 		equal, goal := rest[:n], len(r.contenders)+count
 		for rest = rest[n:]; len(equal) > 0 && len(r.contenders) < goal; equal = equal[1:] {
-			if !r.isOwn(equal[0]) {
+			if r.competes(equal[0]) {
 				r.contenders = append(r.contenders, equal[0])
 			}
 		}
@@ -188,7 +198,7 @@ func (r *race) run(items []int32, products []float32) {
 		if i += countBelow(products[i:], r.best[0]-r.margin); i == len(products) {
 			return
 		}
-		if !r.isOwn(items[i]) {
+		if r.competes(items[i]) {
 			r.contenders = append(r.contenders, items[i])
 			raiseLowest(r.best, products[i])
 		}

@@ -1,5 +1,7 @@
 package scoring
 
+import "slices"
+
 // The weights of the slots (see ActionTypes) follow the network's other parameters. They are linear
 // and their features are never negative. So if no user goes back to an item after some type of
 // action, that type lowers the score in every history, however unusual.
@@ -65,4 +67,51 @@ func (in *inputs) clearWithoutCore(byPair []float64) {
 			byPair[row] = 0
 		}
 	}
+}
+
+const (
+	// deadEndWeight is the bias of a dead end's slot. It makes an item 20 times less likely.
+	deadEndWeight = -3.0 / ownGain
+	// deadEndShare is the largest share of its actions that a positive on the item follows.
+	deadEndShare = .01
+)
+
+// lowerDeadEnds gives a weight to the slots that the fit has hardly seen. The fit sees only users
+// who come back, so it misses an action after which they leave, such as a dislike. The towers would
+// then lift that item like any other of the history.
+func (t *timeline) lowerDeadEnds(n *Network, groups []*group) {
+	seen := make([]int, n.Types.countSlots())
+	for _, g := range groups {
+		for _, m := range g.marks {
+			seen[m.slot]++
+		}
+	}
+	for slot, marks := range seen {
+		if marks < fewestUsers && t.isDeadEnd(n.Types, slot) {
+			bias := &n.Types.markLayer().rowOf(n.Params, slot)[markFeatures-1]
+			*bias = min(*bias, deadEndWeight)
+		}
+	}
+}
+
+// isDeadEnd tells whether users almost never choose an item with or after an action of a slot.
+func (t *timeline) isDeadEnd(types *ActionTypes, slot int) bool {
+	var actions, followed float64
+	chosenBy := slices.Repeat([]int{-1}, len(t.firstMS))
+	for u := range t.data.Users() {
+		q := t.data.User(u)
+		for i, item := range slices.Backward(q.Item[:q.Past(t.endMS+1)]) {
+			if t.positive[q.Action[i]] {
+				chosenBy[item] = u
+			}
+			if types.slotOf(q.Action[i]) != slot {
+				continue
+			}
+			actions++
+			if chosenBy[item] == u {
+				followed++
+			}
+		}
+	}
+	return followed <= deadEndShare*actions
 }

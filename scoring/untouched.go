@@ -3,6 +3,8 @@ package scoring
 import (
 	"math"
 	"slices"
+
+	"github.com/ringleader-dev/ringleader/dataset"
 )
 
 // An untouched item has no action yet, so the network has nothing to read. Its score begins with
@@ -21,9 +23,11 @@ const (
 	// leastTurnover is the share of a catalogue that may be new in any window, even if the log
 	// has had no debut for a long time.
 	leastTurnover = .01
-	// unlistedChance belongs to untouched items that are retired, or have yet to enter the
-	// catalogue.
+	// unlistedChance belongs to untouched items that are retired, are no longer new, or have yet to
+	// enter the catalogue.
 	unlistedChance = 1e-20
+	// newDays is how long an item counts as new, unless the data set's window is longer.
+	newDays = 14
 )
 
 // Debuts describes how the items of a log fared just after their first action.
@@ -91,9 +95,10 @@ func (t *timeline) measureDebuts() Debuts {
 // Only so many items succeed in a window. An untouched item shares that success with its rivals:
 // the untouched items that entered the catalogue with or after it, and the items that have had
 // their debut while it waited. So neither a mass of dead items nor an old one gets far, and neither
-// holds back a later release. Items without an entry time have all untouched items as rivals.
+// holds back a later release. The items of the import have all new items as rivals.
 func (debuts Debuts) listChances(c *itemCounts, atMS int64) []float32 {
 	chances := make([]float32, len(c.firstMS))
+	isNew := findNewItems(c.data, atMS, c.atMS)
 	var waiting []int32
 	var entries, firsts []int64
 	for item := range int32(len(chances)) {
@@ -101,7 +106,7 @@ func (debuts Debuts) listChances(c *itemCounts, atMS int64) []float32 {
 		switch {
 		case c.isKnown(item):
 			firsts = append(firsts, c.firstMS[item])
-		case c.data.Retired(item), hasEntry && enteredMS > atMS:
+		case c.data.Retired(item), !isNew(item):
 			chances[item] = unlistedChance
 		default:
 			waiting = append(waiting, item)
@@ -123,6 +128,23 @@ func (debuts Debuts) listChances(c *itemCounts, atMS int64) []float32 {
 		chances[item] = float32(max(unlistedChance, debuts.Share*debuts.Items/rivals))
 	}
 	return chances
+}
+
+// findNewItems returns a test for items without actions: has one entered the catalogue by listedMS,
+// and recently as of nowMS? If it entered before the oldest action, its own may have been dropped.
+func findNewItems(d *dataset.Dataset, listedMS, nowMS int64) func(item int32) bool {
+	m := d.Meta()
+	earliestMS := max(m.FirstMS, nowMS-max(newDays*dayMS, m.EvalEndMS()-m.CutMS))
+	imported := d.Imported()
+	return func(item int32) bool {
+		if imported != nil && imported.Used.Has(item) {
+			return false
+		}
+		if enteredMS, hasEntry := d.EnteredMS(item); hasEntry {
+			return enteredMS >= earliestMS && enteredMS <= listedMS
+		}
+		return imported != nil && imported.EndMS >= earliestMS
+	}
 }
 
 // countFrom returns how many of the ascending times are at or after a time.

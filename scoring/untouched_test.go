@@ -87,3 +87,36 @@ func TestOnlyListedItemsHaveAChance(t *testing.T) {
 		t.Errorf("the chances are %v; want the whole share for item %d, little for %d, and none for others", got, fresh, waiting)
 	}
 }
+
+func TestOnlyRecentEntriesAreNew(t *testing.T) {
+	const item = 40
+	day := func(n int64) int64 { return startMS + n*dayMS }
+	used := &dataset.Imported{EndMS: day(50)}
+	used.Used.Add(item)
+	for name, c := range map[string]struct {
+		imported *dataset.Imported
+		entered  []int64
+		today    int64
+		isNew    bool
+	}{
+		"imported lately":          {&dataset.Imported{EndMS: day(37)}, nil, 50, true},
+		"imported long ago":        {&dataset.Imported{EndMS: day(35)}, nil, 50, false},
+		"its actions were dropped": {used, nil, 50, false},
+		"no record":                {nil, nil, 50, false},
+		"added lately":             {nil, []int64{day(37)}, 50, true},
+		"added long ago":           {nil, []int64{day(35)}, 50, false},
+		"before the oldest action": {nil, []int64{day(-1)}, 5, false},
+	} {
+		s := newShop()
+		s.items = item + 1
+		s.hasGrown = true
+		s.imported = c.imported
+		s.listing.EnteredMS = c.entered
+		counts := newItemCounts(s.open(t), nil, 4)
+		counts.advance(day(c.today))
+		chance := Debuts{Items: 1, Share: .125}.listChances(counts, day(c.today))[item]
+		if (chance > unlistedChance) != c.isNew {
+			t.Errorf("%s: the chance is %g; expected a new item: %t", name, chance, c.isNew)
+		}
+	}
+}
