@@ -58,6 +58,10 @@ func (m *Ranker) NewRankerCatalogue(ctx context.Context, d *dataset.Dataset) (*R
 	return c, nil
 }
 
+// SetSpace replaces the item vectors in the space of the user vectors. A catalogue that has grown
+// needs it, because the data set has only those of its import.
+func (c *RankerCatalogue) SetSpace(items dataset.Vectors) { c.space = items }
+
 // pastWeights returns the weights of a past action.
 func (c *RankerCatalogue) pastWeights(action int32, ageMS int64) (w [weightCount]float32) {
 	if !c.positive[action] {

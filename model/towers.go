@@ -45,6 +45,8 @@ type TowerOptions struct {
 	AsOfMS int64
 	// ReplacedVectors are read in place of those of Data, see dataset.Vectors.Replaced.
 	ReplacedVectors map[int32][]float32
+	// AsImported gives candidates their stored popularity, as in histories, not the recent one.
+	AsImported bool
 }
 
 // TowerSet has the towers of a trained network, of this package or of a program.
@@ -80,6 +82,9 @@ func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
 	}
 	vectors := o.Data.VectorsAt(cmp.Or(o.AsOfMS, o.Data.Meta().CutMS))
 	vectors.Replaced = o.ReplacedVectors
+	if o.AsImported {
+		vectors.Recent = nil
+	}
 	first, err := m.NewEmbedder(o.Device, o.Params, vectors)
 	if err != nil {
 		return nil, err

@@ -23,9 +23,9 @@ import (
 type places struct {
 	data, digest  string
 	model, ranker string // runs or checkpoints; empty: none
-	listing       string // dataset.Meta.ListingKey, which the digest does not cover
-	// A data set opens without the file of its entry times, which a copy may bring later.
-	lacksEntries bool
+	listing       string // dataset.Meta.GrowthKey, which the digest does not cover
+	// A data set opens without the files of its entry times, which a copy may bring later.
+	missingFiles string
 }
 
 // edition is a data set of a server, with the sources of its models.
@@ -92,8 +92,8 @@ func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
 	}
 	meta, err := e.opener.ReadDataMeta(ctx, p.data)
 	p.digest = meta.Digest
-	p.listing = meta.ListingKey()
-	if err != nil || p.listing == "" {
+	p.listing = meta.GrowthKey()
+	if err != nil || meta.Origin == "" && meta.ListingKey() == "" {
 		return p, err
 	}
 	store, err := e.opener.OpenStore(ctx, p.data)
@@ -101,8 +101,14 @@ func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
 		return p, err
 	}
 	defer store.Close()
-	_, err = store.Stat(ctx, dataset.GrowthDir+"/"+dataset.EnteredName)
-	p.lacksEntries = errors.Is(err, checkpoints.ErrNotExist)
+	for _, name := range []string{dataset.EnteredName, dataset.ImportedName} {
+		if meta.RecordKey(name) == "" {
+			continue
+		}
+		if _, err := store.Stat(ctx, dataset.GrowthDir+"/"+name); errors.Is(err, checkpoints.ErrNotExist) {
+			p.missingFiles += name
+		}
+	}
 	return p, nil
 }
 
@@ -175,6 +181,11 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 		}
 	}()
 	next.Data, next.AsOfMS, next.digest = next.data.Dataset, next.data.asOfMS, next.data.digest
+	if p.ranker != "" {
+		if err := next.Data.UseKeptRequests(ctx); err != nil {
+			return nil, backends.WithStoreCode(fmt.Errorf("--data %s: %w", o.Data, err))
+		}
+	}
 	if err := e.checkData(next); err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", o.Data, err))
 	}

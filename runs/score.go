@@ -67,7 +67,7 @@ func newScoreSource(opener backends.Opener, sample *dataset.Dataset, asOfMS int6
 // program.
 func (s *scoreSource) fitScore(ctx context.Context, f *fitted, o evaluation.Options) (*scoring.Learned, error) {
 	m := s.sample.Meta() // which users a sample has depends on the files, and the digest does not
-	key := fmt.Sprintln(scoring.FitVersion, m.Digest, m.Users, m.HeldoutUsers, s.sample.ListingKey())
+	key := fmt.Sprintln(scoring.FitVersion, m.Digest, m.Users, m.HeldoutUsers, s.sample.ListingKey(), s.sample.Imported())
 	if s.counted == nil {
 		n, err := fitOnce(s.cache, key, func() (*scoring.Network, error) { return scoring.FitNetwork(ctx, s.sample, o.Threads) })
 		if err != nil {

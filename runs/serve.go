@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"os"
 	"runtime"
 	"slices"
 	"strconv"
@@ -43,6 +44,8 @@ type ServeOptions struct {
 	Device     backends.DeviceOptions
 	Placement  string // part of the network that runs on the CPU beside a GPU, see model.Placement
 	Score      Score
+	// BlockedItems is a file with the ids of items that no list may have; empty: none.
+	BlockedItems string
 
 	url string // of the server
 }
@@ -60,6 +63,11 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 	defer l.Close() // closed by server.Serve, unless an error comes first
 	if o.Ranker == "" && o.RankBy != "" {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: want none without --ranker", o.RankBy))
+	}
+	if o.BlockedItems != "" { // the server reads it only after the score has been fitted
+		if _, err := os.Stat(o.BlockedItems); err != nil {
+			return exitcode.With(exitcode.Input, fmt.Errorf("--blocked-items: %w; expected a file with one id on each line, which may be empty", err))
+		}
 	}
 	dev, err := backends.OpenDevice(o.Device)
 	if err != nil {
@@ -83,7 +91,7 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 	options := server.Options{
 		Data: first.Data, AsOfMS: first.AsOfMS, Model: first.Model, Ranker: first.Ranker,
 		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload, Index: o.Index,
-		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, Password: password, Log: log,
+		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, Password: password, Log: log, BlockedItems: o.BlockedItems,
 	}
 	if o.Ranker != "" {
 		if options.RankBy, err = parseWeights(o.RankBy, first.Data.Meta().Ranking.Labels); err != nil {

@@ -26,16 +26,17 @@ const (
 
 type RecommendRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`                          // id of a user of the data set, whose past is read from there
-	Actions       []*Action              `protobuf:"bytes,2,rep,name=actions,proto3" json:"actions,omitempty"`                    // follow the past from the data set
-	Count         int32                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`                       // number of items; 0 means 10
-	SkipSeen      bool                   `protobuf:"varint,4,opt,name=skip_seen,json=skipSeen,proto3" json:"skip_seen,omitempty"` // leave out the items of the user's actions
-	Allowed       *ItemList              `protobuf:"bytes,5,opt,name=allowed,proto3" json:"allowed,omitempty"`                    // rank only these items; not set: all items
-	Blocked       []string               `protobuf:"bytes,6,rep,name=blocked,proto3" json:"blocked,omitempty"`                    // leave out these items
-	Explain       bool                   `protobuf:"varint,7,opt,name=explain,proto3" json:"explain,omitempty"`                   // add texts and the nearest past items
-	Candidates    *ItemList              `protobuf:"bytes,8,opt,name=candidates,proto3" json:"candidates,omitempty"`              // items that are found already: all of them are ranked
-	Surface       string                 `protobuf:"bytes,9,opt,name=surface,proto3" json:"surface,omitempty"`                    // where the items will be shown, for the ranker
-	Interests     []string               `protobuf:"bytes,10,rep,name=interests,proto3" json:"interests,omitempty"`               // keep only items with one of these interests; empty: all items
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`                                   // id of a user of the data set, whose past is read from there
+	Actions       []*Action              `protobuf:"bytes,2,rep,name=actions,proto3" json:"actions,omitempty"`                             // follow the past from the data set
+	Count         int32                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`                                // number of items; 0 means 10
+	SkipSeen      bool                   `protobuf:"varint,4,opt,name=skip_seen,json=skipSeen,proto3" json:"skip_seen,omitempty"`          // leave out the items of the user's actions
+	Allowed       *ItemList              `protobuf:"bytes,5,opt,name=allowed,proto3" json:"allowed,omitempty"`                             // rank only these items; not set: all items
+	Blocked       []string               `protobuf:"bytes,6,rep,name=blocked,proto3" json:"blocked,omitempty"`                             // leave out these items
+	Explain       bool                   `protobuf:"varint,7,opt,name=explain,proto3" json:"explain,omitempty"`                            // add texts and the nearest past items
+	Candidates    *ItemList              `protobuf:"bytes,8,opt,name=candidates,proto3" json:"candidates,omitempty"`                       // items that are found already: all of them are ranked
+	Surface       string                 `protobuf:"bytes,9,opt,name=surface,proto3" json:"surface,omitempty"`                             // where the items will be shown, for the ranker
+	Interests     []string               `protobuf:"bytes,10,rep,name=interests,proto3" json:"interests,omitempty"`                        // keep only items with one of these interests; empty: all items
+	SkipActions   []string               `protobuf:"bytes,11,rep,name=skip_actions,json=skipActions,proto3" json:"skip_actions,omitempty"` // leave out the items on which the user has such an action
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -136,6 +137,13 @@ func (x *RecommendRequest) GetSurface() string {
 func (x *RecommendRequest) GetInterests() []string {
 	if x != nil {
 		return x.Interests
+	}
+	return nil
+}
+
+func (x *RecommendRequest) GetSkipActions() []string {
+	if x != nil {
+		return x.SkipActions
 	}
 	return nil
 }
@@ -540,7 +548,7 @@ var File_servingpb_serving_proto protoreflect.FileDescriptor
 
 const file_servingpb_serving_proto_rawDesc = "" +
 	"\n" +
-	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\xfa\x02\n" +
+	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\x9d\x03\n" +
 	"\x10RecommendRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x127\n" +
 	"\aactions\x18\x02 \x03(\v2\x1d.ringleader.serving.v1.ActionR\aactions\x12\x14\n" +
@@ -554,7 +562,8 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"candidates\x12\x18\n" +
 	"\asurface\x18\t \x01(\tR\asurface\x12\x1c\n" +
 	"\tinterests\x18\n" +
-	" \x03(\tR\tinterests\" \n" +
+	" \x03(\tR\tinterests\x12!\n" +
+	"\fskip_actions\x18\v \x03(\tR\vskipActions\" \n" +
 	"\bItemList\x12\x14\n" +
 	"\x05items\x18\x01 \x03(\tR\x05items\"\x83\x01\n" +
 	"\x06Action\x12\x12\n" +

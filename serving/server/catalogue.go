@@ -34,6 +34,9 @@ type catalogue struct {
 	examples  []string // users that the page shows
 	// how the stored ids write whole numbers
 	itemSpelling, userSpelling spelling.Numbers
+
+	blocked  blockedItems
+	removals removals
 }
 
 func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {

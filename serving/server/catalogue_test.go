@@ -124,12 +124,19 @@ func TestRetiringEqualsBlocking(t *testing.T) {
 	} {
 		blocking := serveData(t, before, change)
 		retiring := serveData(t, after, change)
+		withFile := serveData(t, before, func(o *Options) {
+			change(o)
+			o.BlockedItems = writeText(t, strings.Join(ids, "\n"))
+		})
 		for _, r := range []Request{
 			{User: user, Explain: true}, {User: user, Count: 60}, {User: user, SkipSeen: true},
 			{Actions: []Action{}}, {Actions: []Action{}, Count: 60},
 			{User: user, Candidates: some}, {User: user, Allowed: ids}, {User: user, Interests: []string{"topic0", "topic1"}},
 		} {
 			got := mustRecommend(t, retiring, r)
+			if filed := mustRecommend(t, withFile, r); !reflect.DeepEqual(filed, got) {
+				t.Errorf("%s, with a file of blocked items: %+v; expected %+v", name, filed, got)
+			}
 			r.Blocked = ids
 			if want := mustRecommend(t, blocking, r); !reflect.DeepEqual(got, want) {
 				t.Errorf("%s: %+v, want %+v", name, got, want)

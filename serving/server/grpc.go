@@ -102,6 +102,7 @@ func writeCallError(w http.ResponseWriter, httpStatus int, text string) {
 // readCall returns the request of a call.
 func readCall(c *servingpb.RecommendRequest) *Request {
 	r := &Request{User: c.User, Count: int(c.Count), SkipSeen: c.SkipSeen, Blocked: c.Blocked, Explain: c.Explain, Surface: c.Surface}
+	r.SkipActions = c.SkipActions
 	if c.Allowed != nil {
 		r.Allowed = append([]string{}, c.Allowed.Items...)
 	}

@@ -22,6 +22,9 @@ type metrics struct {
 	answers                prometheus.Histogram
 	recent                 recent
 	reloads, failedReloads prometheus.Counter
+	failedBlocked          prometheus.Counter
+	forgottenItems         prometheus.Counter
+	forgottenUsers         prometheus.Counter
 }
 
 func newMetrics(s *server) *metrics {
@@ -36,10 +39,22 @@ func newMetrics(s *server) *metrics {
 		Name: "ringleader_model_reloads_total", Help: "Newer models that the server has loaded."})
 	m.failedReloads = add.NewCounter(prometheus.CounterOpts{
 		Name: "ringleader_model_reload_failures_total", Help: "Failures to load a newer model."})
+	m.failedBlocked = add.NewCounter(prometheus.CounterOpts{
+		Name: "ringleader_blocked_items_failures_total", Help: "Failures to read the file of blocked items."})
+	m.forgottenItems = add.NewCounter(prometheus.CounterOpts{
+		Name: "ringleader_forgotten_retirements_total", Help: "Retirements that a new data set lacked, without a restoration."})
+	m.forgottenUsers = add.NewCounter(prometheus.CounterOpts{
+		Name: "ringleader_forgotten_erasures_total", Help: "Erasures that a new data set lacked."})
 	m.registry.MustRegister(&m.recent)
 	gauge := func(name, help string, value func() int) {
 		add.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
+	gauge("ringleader_blocked_items", "Items of the catalogue that the file of blocked items hides.", func() int {
+		c := s.readCatalogue()
+		defer c.readers.Done()
+		_, count := c.findBlocked()
+		return count
+	})
 	gauge("ringleader_queue_length", "Requests that wait for a worker.", func() int { return len(s.queue) })
 	gauge("ringleader_queue_capacity", "Largest number of waiting requests.", func() int { return cap(s.queue) })
 	add.NewGaugeFunc(prometheus.GaugeOpts{Name: "ringleader_data_as_of_seconds", Help: "Unix time up to which the server knows actions."},

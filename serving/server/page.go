@@ -257,8 +257,9 @@ func (c *catalogue) searchItems(ctx context.Context, now choice) []foundItem {
 		return nil
 	}
 	var found []foundItem
+	blocked, _ := c.findBlocked()
 	for i := int32(0); int(i) < c.meta.Items && len(found) < shownMatches && ctx.Err() == nil; i++ {
-		if c.data.Retired(i) {
+		if c.data.Retired(i) || blocked.Has(i) {
 			continue
 		}
 		id := c.itemID(i)

@@ -33,7 +33,7 @@ func (w *worker) selectItems(q *query, list scoring.Shortlist) (best []Recommend
 	count, last := w.countFound(q), removed
 	for place, terms := range w.computeTerms(q, list.Items) {
 		score := list.Products[place] + terms
-		if score <= last {
+		if score <= last || q.blocked.Has(list.Items[place]) {
 			continue
 		}
 		at := sort.Search(len(top), func(k int) bool { return top[k].score < score })

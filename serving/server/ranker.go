@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -50,13 +51,15 @@ func (s *server) openRanker(ctx context.Context, c *catalogue, m *Model, found *
 	}
 	if user := m.Job.Ranker.User; user != job.NoUserVector && user != dataset.PinnerSage {
 		r.embeds = true
-		err = c.checkSpace(ctx, user, found)
+		err = s.matchSpace(ctx, c, r, found)
 	}
 	return r, err
 }
 
-// checkSpace checks that the ranker's user vectors are embeddings by the model of the retriever.
-func (c *catalogue) checkSpace(ctx context.Context, user string, found *retriever) error {
+// matchSpace checks that the ranker's user vectors are embeddings by the model of the retriever.
+// That model also embeds the items that have entered the catalogue since the import.
+func (s *server) matchSpace(ctx context.Context, c *catalogue, r *ranker, found *retriever) error {
+	user := r.Job.Ranker.User
 	if found == nil {
 		return fmt.Errorf("the ranker reads the user vectors %q, which another model computes for each request: "+
 			"want this model as --checkpoint", user)
@@ -66,15 +69,38 @@ func (c *catalogue) checkSpace(ctx context.Context, user string, found *retrieve
 	if err != nil {
 		return err
 	}
-	same := len(items.Data) == len(found.items)
-	for i := 0; same && i < len(found.items); i++ {
-		same = math.Abs(float64(items.Data[i]-found.items[i])) <= spaceError
+	embedded, err := s.embedAsImported(ctx, c, found)
+	if err != nil {
+		return err
+	}
+	same := items.Cols == found.towers.Dim
+	for i := 0; same && i < len(items.Data); i++ {
+		same = math.Abs(float64(items.Data[i]-embedded[i])) <= spaceError
 	}
 	if !same {
 		return fmt.Errorf("the ranker was trained with the user vectors %q, which are not embeddings "+
 			"by the model of step %d: want the checkpoint with which data add-vectors made them", user, found.Step)
 	}
+	if items.Rows < c.meta.Items {
+		items.Rows = c.meta.Items
+		items.Data = slices.Concat(items.Data, embedded[len(items.Data):])
+		r.items.SetSpace(items)
+	}
 	return nil
+}
+
+// embedAsImported returns the retriever's item embeddings without the popularity that data add has
+// refreshed, which is how the ranker saw them in its training.
+func (s *server) embedAsImported(ctx context.Context, c *catalogue, found *retriever) ([]float32, error) {
+	if c.data.Vectors().Recent == nil || found.OpenTowers != nil {
+		return found.items, nil
+	}
+	towers, err := model.OpenTowers(ctx, model.TowerOptions{Data: c.data, Job: found.Job, Params: found.Params, Device: s.Device, AsImported: true})
+	if err != nil {
+		return nil, err
+	}
+	items, err := towers.EmbedItems(ctx)
+	return items, errors.Join(err, towers.Close())
 }
 
 // sortFound sorts the items of responses by the ranker, and keeps as many as the queries want.

@@ -28,6 +28,10 @@ type Edition struct {
 func (s *server) startEdition(ctx context.Context, e *Edition) (*pool, error) {
 	c := newCatalogue(e.Data, e.AsOfMS)
 	c.scoring, c.retrieves, c.ranks = e.Scoring, e.Model != nil, e.Ranker != nil
+	c.removals = s.readRemovals(ctx, c)
+	if s.BlockedItems != "" {
+		c.blocked.current = &s.blocked
+	}
 	return s.startPool(ctx, c, models{findStage: e.Model, rankStage: e.Ranker})
 }
 
@@ -77,6 +81,7 @@ func (s *server) loadNextEdition(ctx context.Context) error {
 	s.catalogue, s.waiting = next.catalogue, models{}
 	s.mu.Unlock()
 	old.readers.Wait()
+	s.reportForgotten(old.catalogue, next.catalogue)
 	e.Done(nil)
 	s.metrics.reloads.Inc()
 	s.Log.Info("switched to other data or another run", "data", next.meta.Name, "as_of", time.UnixMilli(e.AsOfMS).UTC())

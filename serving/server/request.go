@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/bitset"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -35,6 +36,8 @@ type Request struct {
 	// Interests keeps only the items that have one of these values in the column interest of the
 	// catalogue. null: all items.
 	Interests []string `json:"interests"`
+	// SkipActions leaves out the items on which the user has an action of one of these types.
+	SkipActions []string `json:"skip_actions,omitempty"`
 }
 
 // Action is something that a user did with an item.
@@ -120,11 +123,12 @@ type query struct {
 	user       int32            // number in the data set; -1: unknown
 	history    dataset.Sequence // oldest action first
 	count      int
-	allowed    []int32 // nil: all
-	candidates bool    // rank all allowed items
-	hidden     []int32 // items that must not be recommended
-	newOnly    bool    // hidden has all items of the history
-	surface    int32   // where items are shown
+	allowed    []int32    // nil: all
+	candidates bool       // rank all allowed items
+	hidden     []int32    // items that must not be recommended
+	blocked    bitset.Set // further such items, which all requests share
+	newOnly    bool       // hidden has all items of the history
+	surface    int32      // where items are shown
 	explain    bool
 	unknown    []string
 }
@@ -162,12 +166,34 @@ func (c *catalogue) checkRequest(r *Request) (*query, error) {
 	if err := c.keepInterests(q, r.Interests); err != nil {
 		return nil, err
 	}
-	q.allowed = slices.DeleteFunc(q.allowed, c.data.Retired)
+	q.blocked, _ = c.findBlocked()
+	q.allowed = slices.DeleteFunc(q.allowed, func(item int32) bool { return q.blocked.Has(item) || c.data.Retired(item) })
 	q.hidden = c.findItems(q, r.Blocked)
 	if q.newOnly = r.SkipSeen; q.newOnly {
 		q.hidden = append(q.hidden, q.history.Item...)
 	}
+	if err := c.skipActions(q, r.SkipActions); err != nil {
+		return nil, err
+	}
 	return q, nil
+}
+
+// skipActions hides the items on which the history has an action of some types.
+func (c *catalogue) skipActions(q *query, types []string) error {
+	var skipped bitset.Set
+	for _, name := range types {
+		action := slices.Index(c.meta.Types, spelling.FindType(name, c.meta.Types, c.meta.Positive))
+		if action < 0 {
+			return badRequest("skip_actions has %q: expected action types of the data set: %s", name, strings.Join(c.meta.Types, ", "))
+		}
+		skipped.Add(int32(action))
+	}
+	for i, action := range q.history.Action {
+		if skipped.Has(action) {
+			q.hidden = append(q.hidden, q.history.Item[i])
+		}
+	}
+	return nil
 }
 
 // checkLists checks the lists of items that may be recommended.

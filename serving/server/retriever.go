@@ -107,8 +107,8 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 		case q.allowed != nil:
 			found[k] = w.selectItems(q, w.listItems(q, user, q.allowed))
 		case len(q.history.Item) == 0: // the embedding of such a user is 0
-			popular := w.retriever.popularity.order
-			found[k] = w.selectItems(q, w.listItems(q, user, popular[:min(w.countFound(q)+len(q.hidden), len(popular))]))
+			popular := takeUnblocked(w.retriever.popularity.order, q.blocked, w.countFound(q)+len(q.hidden))
+			found[k] = w.selectItems(q, w.listItems(q, user, popular))
 		default:
 			queries, searched = append(queries, w.makeQuery(q, user, w.retriever.lists)), append(searched, k)
 		}
@@ -122,7 +122,7 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 
 func (w *worker) makeQuery(q *query, user []float32, lists int) scoring.Query {
 	own := slices.Concat(q.history.Item, q.hidden)
-	made := scoring.Query{User: user, Count: w.countFound(q), Own: own, Trend: w.weightsOf(q).Trend, Lists: lists}
+	made := scoring.Query{User: user, Count: w.countFound(q), Own: own, Blocked: q.blocked, Trend: w.weightsOf(q).Trend, Lists: lists}
 	if l := w.retriever.Learned; l != nil && len(q.history.Item) > 0 {
 		made.Profile = l.Profile(&q.history, q.newOnly)
 		made.User = made.Profile.Widen(user)

@@ -37,6 +37,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/scoring"
@@ -84,6 +85,9 @@ type Options struct {
 	Scoring *scoring.Catalogue
 	// Index makes the search approximate. The log has its recall for each model.
 	Index bool
+	// BlockedItems is a file with the ids of items that no list may have. The server follows its
+	// changes. Empty: none.
+	BlockedItems string
 
 	// NextModel returns a model that is newer than the last one, or nil if there is no newer model.
 	// The server calls NextModel after each ReloadEvery. nil: the server keeps the first model.
@@ -134,6 +138,7 @@ type server struct {
 	queue     chan *task
 	metrics   *metrics
 	pool      atomic.Pointer[pool]
+	blocked   atomic.Pointer[blockedList]
 	waiting   models // newer models for which the device had too little memory
 }
 
@@ -160,6 +165,9 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	owned.Go(func() { s.watchModels(ctx) })
+	if o.BlockedItems != "" {
+		owned.Go(func() { s.watchBlocked(ctx) })
+	}
 	ended := make(chan error, 1)
 	owned.Go(func() { ended <- h.Serve(l) })
 	ready()
@@ -186,6 +194,11 @@ func newServer(ctx context.Context, o *Options) (*server, error) {
 	s.catalogue = p.catalogue
 	s.pool.Store(p)
 	s.metrics = newMetrics(s)
+	if o.BlockedItems != "" {
+		if err := s.readBlocked(); err != nil {
+			return nil, errors.Join(exitcode.With(exitcode.Input, fmt.Errorf("read the blocked items: %w", err)), p.close())
+		}
+	}
 	return s, nil
 }
 

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/bitset"
+	"github.com/ringleader-dev/ringleader/internal/idlist"
+)
+
+// blockedEvery is the time between two reads of Options.BlockedItems.
+const blockedEvery = time.Second
+
+// blockedList is one version of that file. It keeps unknown ids, which a later data set may have.
+type blockedList struct {
+	text string
+	ids  []string
+}
+
+// blockedItems is the server's current blockedList in the numbers of one catalogue.
+type blockedItems struct {
+	current *atomic.Pointer[blockedList] // the server's; nil without a file
+
+	mu    sync.Mutex
+	list  *blockedList // from which the fields below were made
+	set   bitset.Set   // never changed, so that requests can share it
+	count int
+}
+
+// findBlocked returns the catalogue's items that are blocked now, and their number.
+func (c *catalogue) findBlocked() (bitset.Set, int) {
+	b := &c.blocked
+	if b.current == nil {
+		return nil, 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if list := b.current.Load(); list != b.list {
+		b.list = list
+		b.set = nil
+		b.count = 0
+		for _, id := range list.ids {
+			if item, found := c.findItem(id); found && !b.set.Has(item) {
+				b.set.Add(item)
+				b.count++
+			}
+		}
+	}
+	return b.set, b.count
+}
+
+// readBlocked makes the file's content the current list. After an error, the last list stays.
+func (s *server) readBlocked() error {
+	file, err := os.ReadFile(s.BlockedItems)
+	if err != nil {
+		return err
+	}
+	if last := s.blocked.Load(); last != nil && last.text == string(file) {
+		return nil
+	}
+	c := s.readCatalogue()
+	defer c.readers.Done()
+	list := &blockedList{text: string(file)}
+	list.ids, err = idlist.Parse(list.text, c.hasItem)
+	if err != nil {
+		return fmt.Errorf("%s %w", s.BlockedItems, err)
+	}
+	s.blocked.Store(list)
+
+	set, count := c.findBlocked()
+	s.Log.Info("read the blocked items", "file", s.BlockedItems, "items", count)
+	if unknown := slices.DeleteFunc(slices.Clone(list.ids), c.hasItem); len(unknown) > 0 {
+		s.Log.Warn("some blocked ids are unknown; they apply once the catalogue has them", "ids", len(unknown), "example", unknown[0])
+	}
+	if len(takeUnblocked(c.popularity.order, set, 1)) == 0 {
+		s.Log.Warn("every item is blocked, so all lists are empty", "file", s.BlockedItems)
+	}
+	return nil
+}
+
+func (c *catalogue) hasItem(id string) bool {
+	_, found := c.findItem(id)
+	return found
+}
+
+// watchBlocked follows the file until ctx ends. It does not share the goroutine of watchModels,
+// which may be busy with a new data set for minutes.
+func (s *server) watchBlocked(ctx context.Context) {
+	tick := time.NewTicker(blockedEvery)
+	defer tick.Stop()
+	warned := ""
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		err := s.readBlocked()
+		if err == nil {
+			warned = ""
+			continue
+		}
+		s.metrics.failedBlocked.Inc()
+		if err.Error() != warned {
+			warned = err.Error()
+			s.Log.Warn("cannot read the blocked items, so the last list stays", "error", err)
+		}
+	}
+}
+
+// takeUnblocked returns the first n items that are not blocked, or as many as there are.
+func takeUnblocked(items []int32, blocked bitset.Set, n int) (taken []int32) {
+	for i := 0; i < len(items) && len(taken) < n; i++ {
+		if !blocked.Has(items[i]) {
+			taken = append(taken, items[i])
+		}
+	}
+	return taken
+}
