@@ -41,29 +41,33 @@ func TestExamplesOfSchedulers(t *testing.T) {
 		}
 		mustRun(t, append([]string{"job", "cancel", key}, d.flags...)...)
 	}
-	argo := func(template string, day int) []string {
-		return argoArguments(t, template, day, strings.NewReplacer("/jobs/shop.yaml", s.job, "/logs", s.path("logs"),
-			"s3://runs/shop", s.path("runs"), "s3://data/shop", s.path("argo"), "s3://vectors/shop", s.path("argo-vectors")))
+	argo := func(template string, day int) <-chan error {
+		week, _ := os.ReadFile(s.path("logs", ".week-data")) // the step add writes it
+		command := argoCommand(t, template, day, strings.NewReplacer("/jobs/shop.yaml", s.job, "/logs", s.path("logs"),
+			"s3://runs/shop", s.path("runs"), "s3://data/shop", s.path("argo"), "s3://vectors/shop", s.path("argo-vectors"),
+			"{{workflow.outputs.parameters.week-data}}", strings.TrimSpace(string(week))))
+		return start(command[0], command[1:]...)
 	}
 	const monday, week = 3, 7
 	for day := 1; day <= week+1; day++ {
 		s.writeLog(day, "")
 	}
 	noError(t, os.Mkdir(s.path("argo"), 0o777))
-	noError(t, os.Symlink(s.data(0), s.path("argo", shopDay(monday-1))))
+	pointer := s.path("logs", ".current-data")
+	noError(t, os.WriteFile(pointer, []byte(s.data(0)), 0o644))
 
 	// The model of cron is due on day 7. The nights before have failed, so it adds all their days.
 	cron := start("../examples/schedulers/nightly.sh", s.job, shopDay(week))
 	cancelJob("nightly-" + shopDay(week))
-	mustRun(t, argo("add", monday)...)
-	attempt := start(program, argo("train", monday)...)
+	noError(t, <-argo("add", monday))
+	attempt := argo("train", monday)
 	cancelJob("weekly-" + shopDay(monday))
 	if err := <-attempt; err == nil {
 		t.Error("the attempt whose job was cancelled has succeeded")
 	}
 	d.startWorker("w0", "cpu")
 	for _, template := range []string{"train", "embed"} {
-		noError(t, <-start(program, argo(template, monday)...))
+		noError(t, <-argo(template, monday))
 	}
 	noError(t, <-cron)
 	for _, key := range []string{"weekly-" + shopDay(monday), "nightly-" + shopDay(week)} {
@@ -71,8 +75,15 @@ func TestExamplesOfSchedulers(t *testing.T) {
 			t.Errorf("job %s was not retried:\n%s", key, text)
 		}
 	}
+	noError(t, os.WriteFile(s.path("recalled"), []byte("s7"), 0o644))
+	mustRun(t, "data", "add", strings.TrimSpace(readFile(t, pointer)), "--retire-items", s.path("recalled"), "--out", s.path("argo", "recall"))
+	noError(t, os.WriteFile(pointer, []byte(s.path("argo", "recall")), 0o644))
 	for _, template := range []string{"add", "train", "embed"} {
-		noError(t, <-start(program, argo(template, monday+1)...))
+		noError(t, <-argo(template, monday+1))
+	}
+	published := openData(t, strings.TrimSpace(readFile(t, pointer)))
+	if m := published.Meta(); len(published.RetiredItems()) != 1 || m.Actions != (shopDays+monday+1)*shopActions {
+		t.Errorf("Argo has published %d actions and the retired items %v; expected all days, and the recall", m.Actions, published.RetiredItems())
 	}
 	for _, day := range []int{week + 1, week} { // the second call has nothing to do
 		noError(t, <-start("../examples/schedulers/nightly.sh", s.job, shopDay(day)))
@@ -95,25 +106,25 @@ func TestExamplesOfSchedulers(t *testing.T) {
 	}
 }
 
-// argoArguments returns the arguments of a template in examples/schedulers/argo.yaml, with the
+// argoCommand returns the command of a template in examples/schedulers/argo.yaml, with the
 // values that Argo and the cluster put in on a day.
-func argoArguments(t *testing.T, template string, day int, values *strings.Replacer) []string {
+func argoCommand(t *testing.T, template string, day int, values *strings.Replacer) []string {
 	t.Helper()
 	_, text, _ := strings.Cut(readFile(t, "../examples/schedulers/argo.yaml"), "- name: "+template+"\n")
-	text = text[strings.Index(text, "args:"):strings.Index(text, "  env")]
+	text = values.Replace(text[strings.Index(text, "args:"):strings.Index(text, "  env")])
 	text = regexp.MustCompile(`\{\{.*\}\}`).ReplaceAllStringFunc(text, func(expression string) string {
 		date := shopTime(day)
-		if strings.Contains(expression, "dateModify('-24h'") {
-			date = shopTime(day - 1)
-		}
 		if strings.Contains(expression, "Truncate(duration('168h'))") {
 			date = date.Truncate(168 * time.Hour)
 		}
 		return date.Format(time.DateOnly)
 	})
-	var args []string
+	if _, script, found := strings.Cut(text, "- |\n"); found {
+		return []string{"bash", "-euc", script}
+	}
+	args := []string{program}
 	for _, m := range regexp.MustCompile(`(?m)^ +- "?([^"\n]+)"?$`).FindAllStringSubmatch(text, -1) {
-		args = append(args, values.Replace(m[1]))
+		args = append(args, m[1])
 	}
 	return args
 }

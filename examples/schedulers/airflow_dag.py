@@ -2,10 +2,12 @@
 your DAGs and nightly.sh onto the PATH. Set JOB (a job file) and SHOP (the folder that nightly.sh
 describes) in the environment of the workers.
 
-A run adds the day before its date. The task "train" trains from scratch if the model is a week old,
-and else does nothing. The day is the key of its job. So a retry continues from the newest checkpoint,
-and clearing a task that has succeeded does nothing twice. A job outlives its task, so that a restart
-of Airflow costs no training; end it with `ringleader job cancel`, or bound it with how.time_limit.
+A run extends the published data set up to the day before its date, so retirements and erasures
+carry over. The task "train" trains from scratch if the model is a week old, and else does nothing.
+
+The day is the key of its job. So a retry continues from the newest checkpoint, and clearing a task
+that has succeeded does nothing twice. A job outlives its task, so that a restart of Airflow costs no
+training; end it with `ringleader job cancel`, or bound it with how.time_limit.
 
 A run that a person or an asset has triggered may have no logical date, and then has no `ds`. Its date
 is that of `run_after`, which stays the same for all tasks and retries.

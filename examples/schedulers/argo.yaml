@@ -1,15 +1,17 @@
 # The daily loop of docs/guides/recommender/daily.md with Argo Workflows: kubectl apply -f argo.yaml
 #
-# Each night adds /logs/DATE.csv to the data set of the night before, and embeds.
-# Mondays train a model from scratch. Readers of s3://vectors/shop get the new vectors when
-# they are complete. Begin on a Monday, with a data set named after the Sunday.
+# The file /logs/.current-data has the URL of the published data set; "serve --data" can follow it.
+# Write the import's URL there to begin, and a new one whenever you retire items or erase users.
+# Each night extends that data set with the files /logs/DATE.csv that it lacks, publishes the result,
+# and embeds. The week's first night trains a model from scratch. Readers of s3://vectors/shop get the
+# new vectors when they are complete.
 #
 # The week's Monday (Truncate by 168 hours) is the key of the job and the name of its store. So a retry
 # continues from the newest checkpoint, and the other nights find the job done. A workflow that is
 # stopped, or that runs for too long, cancels its job.
 #
 # The namespace needs a release "ringleader" of the chart in deploy/helm, a Secret "s3-credentials"
-# with the variables of AWS, a PersistentVolumeClaim "shop-logs", and the job file:
+# with the variables of AWS, a writable PersistentVolumeClaim "shop-logs", and the job file:
 #
 #   kubectl create configmap ringleader-jobs --from-file shop.yaml
 apiVersion: argoproj.io/v1alpha1
@@ -34,16 +36,26 @@ spec:
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
           image: ringleader:0.11.0
-          command: [ringleader]
+          command: [bash, -euc]
           args:
-            - data
-            - add
-            - "s3://data/shop/{{=sprig.date('2006-01-02', sprig.dateModify('-24h', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime)))}}"
-            - /logs/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}.csv
-            - --out=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - |
+              day={{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+              week=/logs/.week-{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}
+              base=
+              until [[ $base && $base == "$(</logs/.current-data)" ]]; do # again after a recall
+                base=$(</logs/.current-data)
+                data=s3://data/shop/$day-$RANDOM$RANDOM
+                ringleader data add "$base" --daily-logs /logs --until "$day" --out "$data"
+              done
+              echo "$data" >/logs/.next
+              mv /logs/.next /logs/.current-data
+              [[ -s $week ]] || echo "$data" >"$week"
+              cp "$week" /logs/.week-data
           envFrom: [{secretRef: {name: s3-credentials}}]
           volumeMounts: [{name: logs, mountPath: /logs}]
         volumes: [{name: logs, persistentVolumeClaim: {claimName: shop-logs}}]
+        outputs:
+          parameters: [{name: week-data, globalName: week-data, valueFrom: {path: /logs/.week-data}}]
       - name: train
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
@@ -55,7 +67,7 @@ spec:
             - /jobs/shop.yaml
             - "--key=weekly-{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
             - "--set=how.store=s3://runs/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
-            - "--set=what.data=s3://data/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
+            - "--set=what.data={{workflow.outputs.parameters.week-data}}"
             - --retry
             - --wait
             - --cancel-on-exit
@@ -73,14 +85,18 @@ spec:
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
           image: ringleader:0.11.0
-          command: [ringleader]
+          command: [bash, -euc]
           args:
-            - embed
-            - "s3://runs/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
-            - --data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
-            - --out=s3://vectors/shop
-            - --full
+            - |
+              run=s3://runs/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}
+              data=
+              until [[ $data && $data == "$(</logs/.current-data)" ]]; do # again after a recall
+                data=$(</logs/.current-data)
+                ringleader embed "$run" --data "$data" --out s3://vectors/shop --full
+              done
           envFrom: [{secretRef: {name: s3-credentials}}]
+          volumeMounts: [{name: logs, mountPath: /logs}]
+        volumes: [{name: logs, persistentVolumeClaim: {claimName: shop-logs}}]
     volumes:
       - {name: jobs, configMap: {name: ringleader-jobs}}
       - {name: keys, secret: {secretName: ringleader-token, defaultMode: 0440}}

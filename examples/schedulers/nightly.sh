@@ -13,46 +13,78 @@
 #
 #   logs/DAY.csv           the actions of a day, in any format of the import; you write them
 #   data/DAY, runs/DAY     data sets and models; you make the first ones, and the link current
-#   current-data, current  links to the newest ones, for ringleader serve
+#   current-data, current  links to the published ones, for ringleader serve
 #   vectors                embeddings
+#   nights                 what the steps of each night have done
+#
+# Each night extends the data set that current-data names, so whatever you retire or erase there stays
+# gone. That data set records which logs it has. ADD_FLAGS has further flags of "data add", such as
+# "--keep-days 365 --items /srv/shop/items.csv".
 #
 # The day is the key of the job. So a second call does nothing twice, and the next night makes up for
 # one that failed. The job outlives this script, as at a reboot. To end the training, stop the script,
 # and then run "ringleader job cancel nightly-2026-12-24".
 set -euo pipefail
 job=$1 day=${2:-$(date -d yesterday +%F)}
-previous=$(basename "$(readlink "$SHOP/current")") published=$(basename "$(readlink "$SHOP/current-data")")
+previous=$(basename "$(readlink "$SHOP/current")")
 week_ago=$(date -ud "$day 7 days ago" +%F)
 if [[ $previous > $week_ago ]]; then model=$previous; else model=$day; fi
-data=$SHOP/data/$day run=$SHOP/runs/$model
+run=$SHOP/runs/$model
+read -ra add_flags <<<"${ADD_FLAGS:-}"
 
-add() {
-  [[ ! -f $data/dataset.json ]] || return 0
-  local sets=("$SHOP"/data/*/dataset.json) logs=() file last
-  last=$(basename "$(dirname "${sets[-1]}")")
-  for file in "$SHOP"/logs/*; do
-    local name=${file##*/}
-    if [[ ${name:0:10} > $last && ! ${name:0:10} > $day ]]; then logs+=("$file"); fi
-  done
-  ((${#logs[@]})) || { echo "$SHOP/logs has no file after $last and up to $day" >&2; return 3; }
-  ringleader data add "$SHOP/data/$last" "${logs[@]}" --out "$data"
+# A scheduler runs each step in a new process, so the steps leave notes for each other.
+read_note() { [[ ! -f $SHOP/nights/$1 ]] || cat "$SHOP/nights/$1"; }
+write_note() { echo "$2" >"$SHOP/nights/.next" && mv "$SHOP/nights/.next" "$SHOP/nights/$1"; }
+
+# A rename replaces a link in one step.
+set_link() { ln -sfn "$2" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/$1"; }
+
+identify() { sha256sum <"$1/dataset.json" | cut -c -16; }
+
+# find_data sets data to tonight's data set. It fails if there is none, or if somebody has published
+# another one since it was made.
+find_data() {
+  local base
+  base=$(identify "$SHOP/current-data") || return
+  data=$(read_note "$day.from-$base")
+  [[ -n $data && -f $SHOP/$data/dataset.json ]]
 }
 
+add() {
+  ! find_data || return 0
+  local base number=1
+  base=$(realpath "$SHOP/current-data") || return 3
+  data=data/$day
+  while [[ -f $SHOP/$data/dataset.json ]]; do data=data/$day.$((++number)); done
+  ringleader data add "$base" --daily-logs "$SHOP/logs" --until "$day" "${add_flags[@]}" --out "$SHOP/$data" &&
+    write_note "$day.from-$(identify "$base")" "$data"
+}
+
+# A key names one job, so a retry keeps the data set with which the training began.
 train() {
   [[ $model != "$previous" ]] || return 0
-  ringleader job submit "$job" --set "what.data=$data" --set "how.store=$run" \
+  if [[ -z $(read_note "$day.trained") ]]; then add && write_note "$day.trained" "$data" || return; fi
+  ringleader job submit "$job" --set "what.data=$SHOP/$(read_note "$day.trained")" --set "how.store=$run" \
     --key "nightly-$day" --retry --wait --timeout 20h
 }
 
 # Optional, and only run by name: stored terms take the place of the learned score.
-terms() { ringleader checkpoint choose-terms "$run" --data "$data" --previous "$SHOP/runs/$previous"; }
+terms() { add && ringleader checkpoint choose-terms "$run" --data "$SHOP/$data" --previous "$SHOP/runs/$previous"; }
 
-embed() { ringleader embed "$run" --data "$data" --out "$SHOP/vectors" --full; }
+embed() {
+  add && ringleader embed "$run" --data "$SHOP/$data" --out "$SHOP/vectors" --full && write_note "$day.embedded" "$data"
+}
 
-# A rename replaces a link in one step. The previous model can read today's data, so the data come first.
+has_stale_vectors() { [[ -f $SHOP/nights/$day.embedded && $(read_note "$day.embedded") != "$data" ]]; }
+
+# If an item was recalled during the night, the day is added again, on top of the recall. The previous
+# model can read today's data, so the data come first.
 publish() {
-  ln -sfn "data/$day" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/current-data" &&
-    ln -sfn "runs/$model" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/current"
+  while ! find_data || has_stale_vectors; do
+    add || return
+    if has_stale_vectors; then embed || return; fi
+  done
+  set_link current-data "$data" && set_link current "runs/$model" && write_note published "$day"
 }
 
 # attempt STEP tries three times. Exit codes 2 and 3 are wrong flags or input, so it stops at once.
@@ -66,7 +98,13 @@ attempt() {
   return "$code"
 }
 
-[[ $published < $day || ($published == "$day" && $model != "$previous") ]] || exit 0 # the day is published
+[[ $(read_note published) < $day ]] || exit 0
+mkdir -p "$SHOP/nights"
+if [[ ! -L $SHOP/current-data && ! -e $SHOP/current-data ]]; then # nothing is published yet
+  sets=("$SHOP"/data/*/dataset.json)
+  [[ -f ${sets[-1]} ]] || { echo "$SHOP/data has no data set; expected an import" >&2; exit 3; }
+  set_link current-data "data/$(basename "$(dirname "${sets[-1]}")")"
+fi
 if (($# > 2)); then # a scheduler runs the steps, and repeats them
   for step in "${@:3}"; do "$step"; done
 else
