@@ -121,16 +121,16 @@ func TestExplainFindsTheRow(t *testing.T) {
 				t.Error("the replay has changed the run or the script's files")
 			}
 			if fault == "spike" {
-				compareWithAutograd(t, kind, run, x)
+				compareWithAutograd(t, kind, run, out, x)
 			}
 		})
 	}
 }
 
 // compareWithAutograd checks every loss and norm of a step. A second run provides the weights.
-func compareWithAutograd(t *testing.T, kind, run string, x explanation) {
+func compareWithAutograd(t *testing.T, kind, run, out string, x explanation) {
 	stopped := filepath.Join(t.TempDir(), "run")
-	mustRun(t, spikeCommand(t, kind, "spike", stopped, t.TempDir(), x.Step-1)...)
+	mustRun(t, spikeCommand(t, kind, "spike", stopped, out, x.Step-1)...)
 	if same, _ := filepath.Glob(filepath.Join(stopped, "store", filepath.Base(x.Saved))); len(same) != 1 {
 		t.Errorf("%s is not the state of a run that stops before the step", x.Saved)
 	}
