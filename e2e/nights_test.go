@@ -194,6 +194,13 @@ func TestRankerAfterAdding(t *testing.T) {
 	if r, err := recommend(url, `{"user": "c2"}`); r.status != http.StatusNotFound {
 		t.Errorf("the erased user gets %+v, %v", r, err)
 	}
+	noError(t, os.Rename(write("next", "hit"), s.path("blocked")))
+	for len(r.Items) > 0 { // the server's time limit ends the wait with an error
+		r, err = recommend(url, `{"user": "newcomer", "candidates": ["hit"]}`)
+		if err != nil || r.status != http.StatusOK {
+			t.Fatalf("wait for the new file of blocked items: %+v, %v", r, err)
+		}
+	}
 	other, _ := runLocal(t, s.job, "--set", "what.data="+s.data(2))
 	expectFailure(t, 3, "which are not embeddings", append([]string{"serve", other, "--listen", "127.0.0.1:0"}, flags...)...)
 }
