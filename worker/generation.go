@@ -284,7 +284,7 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	defer metrics.beginStep()()
 	result, err := g.replica.Step(ctx, g.group, engine.Work{
 		Shards: g.shards, KeepHashes: g.verifiesStep(), Reorder: g.protocol >= protocol07, Flags: g.raiseFlags, Agree: g.agree,
-		Await: g.awaitUpdate(ctx), Gather: g.protocol >= protocol09,
+		Await: g.awaitUpdate(ctx), Gather: g.protocol >= protocol09, PlainValues: g.protocol < protocol011,
 	})
 	if errors.Is(err, errMustStore) || errors.Is(err, errAbandoned) || errors.Is(err, errCancelled) {
 		return StepReport{}, g.followInterruption(ctx, err)

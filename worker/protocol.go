@@ -20,8 +20,10 @@ const (
 	// protocol09 adds training.Update.Gather, the wait for a backlog of evaluations, and
 	// allreduce.Group.AllowFewerFrames.
 	protocol09
+	// protocol011 lets a trainer's hooks keep more kinds of values: see training.Update.PlainValues.
+	protocol011
 
-	ownProtocol = protocol09
+	ownProtocol = protocol011
 )
 
 // offerProtocol announces this worker's protocol in the first comparison of a generation.

@@ -31,6 +31,8 @@ type Work struct {
 	Await func(do func(context.Context)) error
 	// Gather allows training.Update.Gather. All members of a group give the same value.
 	Gather bool
+	// PlainValues is that of training.Update. All members of a group give the same value.
+	PlainValues bool
 }
 
 // Result is what all members know after a step.

@@ -40,6 +40,7 @@ def test_agrees(variant: str, tmp_path: Path, judged: Path) -> None:
     assert measure_distance(tmp_path, judged / variant) < LIMIT
     for warning in DIFFERS, "asks torch.distributed", "has not compared", "which lacks":
         assert warning not in said
+    assert "reads and changes" not in said
 
 
 @pytest.mark.parametrize("variant", GATHERING)

@@ -18,14 +18,18 @@ import torch
 
 from ...core.patching import replace_attributes
 from ...usercode.ownership import read_variables
+from .object_names import OBJECT
 
-CONSTANT = "\0constant "  # is followed by the kind, a space, and the spelling
+# Is followed by the kind, a space, and the spelling. Version 0.10 takes it for an object that its
+# process lacks, and refuses any use of it. With a new marker, hooks would silently get the text.
+CONSTANT = OBJECT + "\0constant "
 ENUM = "enum"
 
 
 class Constants:
     # Those that the loader has imported. Another process may lack any other module.
     modules: ClassVar[frozenset[str]] = frozenset()
+    is_hidden: ClassVar[bool] = False  # no constant has a spelling
 
 
 class Kind(NamedTuple):
@@ -69,12 +73,12 @@ def record_modules() -> None:
 
 def hide_constants() -> contextlib.AbstractContextManager[None]:
     """Surrounds code for which no constant has a spelling."""
-    return replace_attributes(Constants, modules=frozenset())
+    return replace_attributes(Constants, is_hidden=True)
 
 
 def spell_constant(value: object) -> str:
     """Returns a text from which read_constant gets an equal value of the same type, or ""."""
-    if not Constants.modules or not issubclass(type(value), BASES):
+    if Constants.is_hidden or not Constants.modules or not issubclass(type(value), BASES):
         return ""
     if isinstance(value, enum.Enum):
         text = f"{CONSTANT}{ENUM} {spell_member(value)}"

@@ -65,7 +65,8 @@ class UpdateMerger:
         adapter, metrics = self.adapter, self.tracker.list_metrics()
         for place, report in enumerate(reports):
             for write in read_writes(report):
-                if write.kind in ("add", "replace") and adapter.plan["shards"] > 1:
+                is_stale = write.kind in ("add", "replace") and adapter.plan["shards"] > 1
+                if is_stale and write.key not in self.state.tallies:
                     self.state.add_note(explain_stale(write.key))
                 if place == 0 or write.kind == "extend":
                     apply_write(self.tracker, write)

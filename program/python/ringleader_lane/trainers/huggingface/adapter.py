@@ -20,6 +20,7 @@ from ...torch.bulk import CPU
 from ..adapter import Computed, TrainerJob, refuse_iterable
 from ..attributes.owners import HOOKS
 from ..attributes.placeholders import Placeholder
+from ..attributes.tracker import AttributeKey
 from ..batchdata import BatchData, has_own_batches
 from ..hooks.batches import Batches
 from ..hooks.records import OptimizerParts, SchedulerConfig, ShardReport
@@ -39,7 +40,7 @@ from .checks import (
 from .loaders import deal_batches, open_loader
 from .loop import HuggingFaceLoop
 from .loss import compute_loss
-from .trl import check_trl
+from .trl import check_trl, list_tallies
 
 if TYPE_CHECKING:
     from transformers import Trainer, TrainerCallback
@@ -297,6 +298,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
         for callback in trainer.callback_handler.callbacks:
             self.hooks.state.add_callback(callback)
         tracker.add_owner("trainer", trainer, HOOKS, private.OF_LIBRARY)
+        self.hooks.state.tallies = {AttributeKey("trainer", name) for name in list_tallies(trainer)}
 
     def set_step(self, step: int) -> None:
         state, batches = self.trainer.state, self.batches

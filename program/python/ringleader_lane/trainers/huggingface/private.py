@@ -24,6 +24,7 @@ DEVICE, GPUS = "_setup_devices", "_n_gpu"
 PREPARED_MODELS = "_models"  # of an Accelerator
 EVALUATE, SAVE_CHECKPOINT = "_evaluate", "_save_checkpoint"  # methods of the Trainer
 KEPT_BATCHES = "_buffered_inputs"  # of those trainers of TRL that generate for several steps
+TOKEN_TALLY = "_total_train_tokens"  # of TRL's trainers, which log it as num_tokens
 
 # Overrides of these methods need no state of their own, and no job can waive them.
 EVALUATING = ("evaluate", "evaluation_loop", "prediction_step")

@@ -33,3 +33,9 @@ def check_trl(trainer: Trainer, processes: int) -> list[str]:
         f"world_size 1, not {processes}, so its batches or its loss may differ; debug --compare "
         "checks that"
     ]
+
+
+def list_tallies(trainer: Trainer) -> list[str]:
+    """Returns the attributes that each step adds to for the logs. A subclass may use them too."""
+    kind = type(trainer)
+    return [private.TOKEN_TALLY] if f"{kind.__module__}.{kind.__name__}" in COMPARED else []
