@@ -99,7 +99,7 @@ binary = RINGLEADER_BINARY=$(CURDIR)/$(BIN)
 # The tests have two tiers: -short leaves out those that call slowtest.Mark. Results are not cached,
 # because go test does not notice changes of the binary that e2e runs.
 .PHONY: test
-test: build test-numpy ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
+test: test-numpy build ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(binary) $(GOTEST) -short -vet=off -count=1 -timeout 30m ./...
 	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
 
@@ -304,6 +304,7 @@ cuda-env    = toolkit=$$(scripts/cuda-toolkit.sh) && export CGO_CFLAGS="-I$(DRIV
 # What Go needs to compile the tag cuda.
 .PHONY: cuda-kernels
 cuda-kernels:
+	@scripts/deps.sh g++=g++
 	toolkit=$$(scripts/cuda-toolkit.sh) && scripts/cuda-kernels.sh $$toolkit && scripts/cuda-loader.sh $$toolkit $(DRIVER_API)
 
 .PHONY: cuda
@@ -385,12 +386,17 @@ package: cross-arm64
 	toolchain=$$(scripts/toolchain/arm64.sh) && scripts/package.sh bin/ringleader-arm64 $(VERSION) bin/arm64 "$$toolchain" && \
 		scripts/wheel.sh bin/ringleader-arm64 bin/arm64 "$$toolchain"
 else
-package: cuda wheel ## write a wheel for glibc 2.28, and a tarball and a .deb for this system, to bin/ (GOARCH=arm64: a wheel and a tarball to bin/arm64)
+package: wheel-tools cuda wheel ## write a wheel for glibc 2.28, and a tarball and a .deb for this system, to bin/ (GOARCH=arm64: a wheel and a tarball to bin/arm64)
 	scripts/package.sh $(CUDA_BIN) $(VERSION) bin
 endif
 
+# What the wheel lacks should show before minutes of compiling.
+.PHONY: wheel-tools
+wheel-tools: deps
+	@toolchain=$$(scripts/toolchain/portable.sh) && scripts/wheel.sh --check "$$toolchain"
+
 .PHONY: wheel
-wheel: deps cuda-kernels ## write only the wheel; the first run installs its toolchain with micromamba
+wheel: wheel-tools cuda-kernels ## write only the wheel; the first run installs its toolchain with micromamba
 	toolchain=$$(scripts/toolchain/portable.sh) && $(cuda-env) && $(call build-with,$$toolchain,bin/ringleader-wheel) && \
 		scripts/wheel.sh bin/ringleader-wheel bin "$$toolchain"
 

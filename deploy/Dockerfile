@@ -8,7 +8,7 @@ ARG GO=docker.io/library/golang:1.26-bookworm
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
 
 FROM ${GO} AS build
-RUN apt-get update && apt-get install -y --no-install-recommends bsdextrautils g++ git libdnnl-dev make python3-pip
+RUN apt-get update && apt-get install -y --no-install-recommends g++ git libdnnl-dev make python3-pip
 WORKDIR /src
 COPY . .
 ARG VERSION=dev
@@ -23,6 +23,8 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 ENV PATH=/opt/python/bin:$PATH SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 # GKE mounts the driver of a GPU there, and tells the loader nothing.
 ENV PATH=$PATH:/usr/local/nvidia/bin LD_LIBRARY_PATH=/usr/local/nvidia/lib64
+# From 2.14 on, PyTorch compiles some ordinary CUDA operators with Triton, which needs a C compiler.
+ENV TORCH_DISABLE_NATIVE_JIT=1
 COPY deploy/uv-requirements.txt /opt/
 RUN python3 -m venv /opt/python && pip install --no-cache-dir --only-binary :all: --require-hashes -r /opt/uv-requirements.txt
 # cuBLASLt, for built-in models on GPUs. A PyTorch in PACKAGES may replace it by its own version.

@@ -24,7 +24,9 @@ def read_version() -> str:
         return number
     describe = ["git", "describe", "--tags", "--always", "--dirty"]
     commit = subprocess.check_output(describe, cwd=ROOT, text=True).strip().removeprefix("v")
-    return number if commit == number else number + "+" + re.sub(r"[^0-9A-Za-z]+", ".", commit)
+    if re.fullmatch(re.escape(number) + r"(\.\d+)*(-?(a|b|rc)\.?\d+)?", commit):
+        return commit  # the tag of a release, such as v0.11.0
+    return number + "+" + re.sub(r"[^0-9A-Za-z]+", ".", commit)
 
 
 class BinaryHook(BuildHookInterface):

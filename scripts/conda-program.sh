@@ -10,6 +10,7 @@ cd "$(dirname "$0")/.."
 program=$1 package=$2 version=$3
 environment="$(realpath -m .cache)/$program-$version"
 
+source scripts/conda.sh
 source scripts/lock.sh
 lock "$environment"
 if [ ! -e "$environment/.complete" ]; then
@@ -19,7 +20,7 @@ if [ ! -e "$environment/.complete" ]; then
     exit 1
   }
   rm -rf "$environment"
-  micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "$package=$version" >&2
+  create_conda_environment "$environment" "$package=$version" >&2
   touch "$environment/.complete"
 fi
 echo "$environment/bin/$program"

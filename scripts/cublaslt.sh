@@ -16,7 +16,7 @@ lock "$folder"
 if [ ! -e "$folder" ]; then
   partial=$(mktemp -d "$folder.XXXXXX")
   trap 'rm -rf "$partial"' EXIT
-  python3 -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes -d "$partial/wheels" -r "$requirements" >&2
+  scripts/pip.sh download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes -d "$partial/wheels" -r "$requirements" >&2
   for wheel in "$partial"/wheels/*.whl; do
     python3 -m zipfile -e "$wheel" "$partial/tree"
     rm "$wheel"

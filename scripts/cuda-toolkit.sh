@@ -1,18 +1,30 @@
 #!/usr/bin/env bash
-# Prints the directory of a CUDA toolkit (bin/nvcc, include/): an installed toolkit of CUDA 12 (CUDA_HOME,
-# or /usr/local/cuda), or the packages of cuda-requirements.txt, which are unpacked into the cache (140 MB
-# to download, once). The packages have nvcc of CUDA 13, because CUDA 12 has none, and the assembler of
-# CUDA 12 as bin/ptxas-12, whose images load on older drivers (see cuda-kernels.sh).
+# Prints the directory of a CUDA toolkit (bin/nvcc, include/): the packages of cuda-requirements.txt,
+# which are unpacked into the cache (140 MB to download, once). They have nvcc of CUDA 13, because
+# CUDA 12 has none, and the assembler of CUDA 12 as bin/ptxas-12, whose images load on older drivers
+# (see cuda-kernels.sh).
+#
+# The compiler decides the kernels' numerics class, so an installed toolkit is used only if
+# RINGLEADER_CUDA_TOOLKIT names it.
 #
 #   $(scripts/cuda-toolkit.sh)/bin/nvcc --version
 set -euo pipefail
 requirements=$(realpath "$(dirname "$0")/cuda-requirements.txt")
 cd "$(dirname "$0")/.."
 
+is_cuda_12() { [ -x "$1/bin/nvcc" ] && [[ $("$1/bin/nvcc" --version) == *'release 12.'* ]]; }
+
+if [ -n "${RINGLEADER_CUDA_TOOLKIT:-}" ]; then
+  is_cuda_12 "$RINGLEADER_CUDA_TOOLKIT" ||
+    { echo "cuda-toolkit.sh: RINGLEADER_CUDA_TOOLKIT is $RINGLEADER_CUDA_TOOLKIT; expected a folder with bin/nvcc of CUDA 12" >&2; exit 1; }
+  realpath "$RINGLEADER_CUDA_TOOLKIT"
+  exit
+fi
 for installed in "${CUDA_HOME:-}" /usr/local/cuda; do
-  if [ -x "$installed/bin/nvcc" ] && "$installed/bin/nvcc" --version | grep -q 'release 12\.'; then
-    echo "$installed"
-    exit
+  if is_cuda_12 "$installed"; then
+    echo "cuda-toolkit.sh: using the pinned nvcc, so that all builds have one numerics class;" \
+      "RINGLEADER_CUDA_TOOLKIT=${installed:-/} selects the installed one" >&2
+    break
   fi
 done
 
@@ -21,10 +33,10 @@ folder="$(realpath -m .cache)/cuda-$(sha256sum <"$requirements" | cut -c1-8)"
 source scripts/lock.sh
 lock "$folder"
 if [ ! -e "$folder" ]; then
-  command -v python3 >/dev/null || { echo "cuda-toolkit.sh: there is no toolkit of CUDA 12, and no python3 to download one" >&2; exit 1; }
+  command -v python3 >/dev/null || { echo "cuda-toolkit.sh: python3 is missing, which downloads nvcc" >&2; exit 1; }
   partial=$(mktemp -d "$folder.XXXXXX")
   trap 'rm -rf "$partial"' EXIT
-  python3 -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes \
+  scripts/pip.sh download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes \
     -d "$partial/wheels" -r "$requirements" >&2
   for wheel in "$partial"/wheels/*.whl; do python3 -m zipfile -e "$wheel" "$partial/tree"; done
   mv "$partial/tree/nvidia/cuda_nvcc/bin/ptxas" "$partial/tree/nvidia/cu13/bin/ptxas-12"

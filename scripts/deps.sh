@@ -25,12 +25,20 @@ C
 
 has_cxx() { echo 'int main(void) { return 0; }' | links -lstdc++; }
 
+# ensurepip is the module with which Python gives a new environment its pip.
+has_program() {
+  case $1 in
+    ensurepip) python3 -c 'import ensurepip' 2>/dev/null ;;
+    *) command -v "$1" >/dev/null ;;
+  esac
+}
+
 missing_packages() {
   has_onednn || echo libdnnl-dev
   has_cxx || echo g++
   local program
   for program in "${programs[@]}"; do
-    command -v "${program%=*}" >/dev/null || echo "${program#*=}"
+    has_program "${program%=*}" || echo "${program#*=}"
   done
 }
 

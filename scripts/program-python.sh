@@ -11,6 +11,7 @@ cd "$(dirname "$0")/.."
 packages=${PACKAGES:-scripts/program-packages.txt}
 environment="$(realpath -m .cache)/torch-$({ cat "$packages"; printf %s "$*"; } | sha256sum | cut -c1-8)"
 
+source scripts/conda.sh
 source scripts/lock.sh
 lock "$environment"
 if [ ! -e "$environment/.complete" ]; then
@@ -23,7 +24,7 @@ if [ ! -e "$environment/.complete" ]; then
   for package in $(grep -v '^#' "$packages") "$@"; do
     if [[ $package == *==* ]]; then pypi+=("$package"); else conda+=("$package"); fi
   done
-  micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "${conda[@]}" >&2
+  create_conda_environment "$environment" "${conda[@]}" >&2
   [ ${#pypi[@]} = 0 ] || "$environment/bin/python" -m pip install --quiet --root-user-action ignore --no-deps "${pypi[@]}" >&2
   touch "$environment/.complete"
 fi

@@ -22,6 +22,8 @@ if [ ! -e "$venv/.complete" ]; then
   rm -rf "$venv"
   # Debian and Ubuntu have the pip for new environments in a package of its own. Without it, the
   # system's pip can fill the environment.
+  python3 -c 'import ensurepip' 2>/dev/null || python3 -m pip --version >/dev/null 2>&1 ||
+    scripts/deps.sh ensurepip=python3-venv >&2 || true # the last branch below explains a failure
   if python3 -c 'import ensurepip' 2>/dev/null; then
     python3 -m venv "$venv" >&2
     pip=("$venv/bin/pip")

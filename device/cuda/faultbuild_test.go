@@ -62,7 +62,8 @@ func buildFaults(t *testing.T, cache string) string {
 	if err != nil {
 		t.Fatalf("find the CUDA toolkit: %v", err)
 	}
-	nvcc := exec.CommandContext(t.Context(), strings.TrimSpace(string(toolkit))+"/bin/nvcc", "-ptx", "-std=c++17", "-O3", "-fmad=false", "-arch=compute_90")
+	nvcc := exec.CommandContext(t.Context(), strings.TrimSpace(string(toolkit))+"/bin/nvcc", "-ptx", "-std=c++17", "-O3", "-fmad=false", "-arch=compute_90",
+		"-U_GNU_SOURCE", "-D_DEFAULT_SOURCE", "-allow-unsupported-compiler") // see scripts/nvcc-ptx.sh
 	if nvcc.Dir, err = os.MkdirTemp(cache, "compiling-"); err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@
 # prints nothing, so that callers use the system's compiler.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+source scripts/conda.sh
 source scripts/toolchain/provide.sh
 toolchain=$(realpath -m .cache)/portable-$(cat scripts/toolchain/portable* | sha256sum | cut -c1-8)
 
@@ -13,8 +14,7 @@ fall_back() {
 }
 
 install_compiler() {
-  micromamba create --yes --quiet --no-rc --prefix "$toolchain" --channel conda-forge --override-channels \
-    --file scripts/toolchain/portable-packages.txt
+  create_conda_environment "$toolchain" --file scripts/toolchain/portable-packages.txt
   ln -s bin/x86_64-conda-linux-gnu-gcc "$toolchain/gcc"
   # By default, this compiler writes the path of the cache into each binary.
   sed -i 's/-rpath /-rpath-link /' "$toolchain"/lib/gcc/*/*/specs
@@ -22,7 +22,7 @@ install_compiler() {
 
 install_onednn() {
   local wheel
-  python3 -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes \
+  scripts/pip.sh download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes \
     -d "$1" -r scripts/toolchain/portable-requirements.txt
   for wheel in "$1"/*.whl; do python3 -m zipfile -e "$wheel" "$1/files"; done
   mkdir "$toolchain/onednn"

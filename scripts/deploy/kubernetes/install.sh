@@ -5,14 +5,14 @@ set -euo pipefail
 cd "$(dirname "$0")/../../.."
 minio=$(scripts/minio.sh)
 keda=$(scripts/deploy/keda.sh)
+source scripts/conda.sh
 source scripts/lock.sh
 lock .cache/kubernetes
 mkdir -p .cache/kubernetes
 cd .cache/kubernetes
 
 install_conda() {
-  micromamba create --yes --quiet --no-rc --prefix "$PWD/conda" \
-    --channel conda-forge --override-channels "$@"
+  create_conda_environment "$PWD/conda" "$@"
 }
 
 # install_debian only unpacks packages, so that none starts a service.
