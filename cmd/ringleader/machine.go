@@ -71,11 +71,23 @@ func libraryVersions() map[string]string { return map[string]string{"go": runtim
 
 func newDevices() *cobra.Command {
 	var asJSON bool
+	var check deviceCheck
 	cmd := &cobra.Command{
-		Use:     "devices",
-		Short:   "List the devices of this machine for --device",
-		Example: "  ringleader devices",
+		Use:   "devices",
+		Short: "List the devices of this machine for --device, or check its GPUs",
+		Long: `
+--check compares the recommender's loss and gradient on each GPU with the CPU's.
+It then trains a small job twice on one GPU, and on all GPUs while a worker is
+killed, and compares the weights. If PyTorch is installed, it also trains a
+program in this way, and with and without the fused kernels.
+
+The check is designed to take two minutes, and prints a report in Markdown. The
+exit code is 1 if a part fails, or if there is no GPU to check.`,
+		Example: "  ringleader devices\n  ringleader devices --check",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if check.hasFlags(cmd) {
+				return check.checkGPUs(cmd, asJSON)
+			}
 			dev, err := cpu.Open(cpu.Options{})
 			if err != nil {
 				return err
@@ -107,5 +119,6 @@ func newDevices() *cobra.Command {
 			return printValue(cmd.OutOrStdout(), asJSON, list, "%s", text)
 		},
 	}
+	check.registerFlags(cmd)
 	return addJSONSwitch(cmd, &asJSON)
 }

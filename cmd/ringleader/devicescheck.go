@@ -1,0 +1,49 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/cmd/ringleader/internal/gpucheck"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/progress"
+)
+
+// deviceCheck has the flags of devices --check.
+type deviceCheck struct {
+	gpucheck.Options
+	isWanted bool
+}
+
+func (d *deviceCheck) registerFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&d.isWanted, "check", false, "test whether the GPUs compute correct and repeatable results")
+	f.StringVar(&d.Python, "python", "python3", "PATH: with --check: interpreter that has PyTorch")
+	f.BoolVar(&d.Small, "small", false, "with --check: use tiny models, as an emulated GPU needs")
+	f.StringSliceVar(&d.Only, "only", nil, "PARTS: with --check: run only some of "+strings.Join(gpucheck.Parts(), ", "))
+}
+
+// hasFlags tells whether the command line asks for the check, or has one of its options.
+func (d *deviceCheck) hasFlags(cmd *cobra.Command) bool {
+	return d.isWanted || d.Small || len(d.Only) > 0 || cmd.Flags().Changed("python")
+}
+
+func (d *deviceCheck) checkGPUs(cmd *cobra.Command, asJSON bool) error {
+	if !d.isWanted {
+		return exitcode.With(exitcode.Usage, errors.New("--python, --small and --only: expected --check too"))
+	}
+	d.Version = version
+	d.Log = cmd.ErrOrStderr()
+	d.Display = func() *progress.Display { return newDisplay(d.Log) }
+	report, err := gpucheck.Run(cmd.Context(), opener, d.Options)
+	if report == nil {
+		return err
+	}
+	if err != nil {
+		report.Error = err.Error()
+	}
+	return cmp.Or(err, printValue(cmd.OutOrStdout(), asJSON, report, "\n%s", report.Markdown()))
+}

@@ -1,0 +1,91 @@
+package gpucheck
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/device/cuda"
+	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+)
+
+//go:embed builtin.yaml
+var builtInJob []byte
+
+// smallBuiltIn shrinks that job. Its sizes still suit the tuned kernels.
+var smallBuiltIn = []string{
+	"what.steps=6", "what.optimizer.lr=0.01", "what.negatives.in_batch=8", "what.negatives.random=24",
+	"what.model.layers=1", "what.model.width=16", "what.model.window=8", "what.model.dim=16", "what.model.item_hidden=32",
+}
+
+// archWithoutBFloat16 is that of a T4. On a later GPU, bfloat16 is missing only after a wrong result.
+const archWithoutBFloat16 = "sm_75"
+
+// checkBuiltIn checks our own kernels with the recommender. unlisted is the error of cuda.List.
+func (c *checker) checkBuiltIn(ctx context.Context, unlisted error) error {
+	if len(c.gpus) == 0 {
+		c.runCheck(ctx, "built-in model", func() (string, error) { return "", skipped{explainUnlisted(unlisted)} })
+		return nil
+	}
+	base := jobFile{path: filepath.Join(c.dir, "builtin.yaml"), workers: countWorkers(len(c.gpus))}
+	data := synth.Options{Users: 2 * base.workers, Items: 3000, Actions: 1200, Dim: 64, Holdout: -1, Seed: 1}
+	if c.Small {
+		base.set = smallBuiltIn
+		data.Items = 100
+		data.Actions = 60
+		data.Dim = 16
+	}
+	if _, err := synth.Write(filepath.Join(c.dir, "data"), data); err != nil {
+		return fmt.Errorf("generate data: %w", err)
+	}
+	if err := atomicfile.WriteFile(base.path, builtInJob, 0o644); err != nil {
+		return err
+	}
+	for _, precision := range []string{"float32", "bfloat16"} {
+		file := base.with("what.precision=" + precision)
+		if c.includes("gradient") {
+			c.checkGradients(ctx, file, precision)
+		}
+		if c.includes("job") {
+			c.runCheck(ctx, "job in "+precision, func() (string, error) {
+				if err := findGangObstacle(c.gpus, precision); err != nil {
+					return "", err
+				}
+				return c.checkPromise(ctx, file)
+			})
+		}
+	}
+	return nil
+}
+
+// findObstacle returns why our kernels cannot compute on a GPU in a precision, or nil.
+func findObstacle(g cuda.Info, precision string) error {
+	switch {
+	case errors.Is(g.Problem, cuda.ErrUnsupported):
+		return skipped{fmt.Errorf("%s trains only programs: %w", g.Name, g.Problem)}
+	case g.Problem != nil:
+		return g.Problem
+	case precision == "float32" || g.Limit == nil:
+		return nil
+	case g.Arch == archWithoutBFloat16:
+		return skipped{g.Limit}
+	}
+	return g.Limit
+}
+
+// findGangObstacle is findObstacle for GPUs that train together.
+func findGangObstacle(gpus []cuda.Info, precision string) error {
+	for _, g := range gpus {
+		if err := findObstacle(g, precision); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(gpus, func(g cuda.Info) bool { return g.Class != gpus[0].Class }) {
+		return skipped{errors.New("GPUs of different numerics classes do not train together; select one model with CUDA_VISIBLE_DEVICES")}
+	}
+	return nil
+}

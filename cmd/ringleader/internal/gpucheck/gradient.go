@@ -1,0 +1,147 @@
+package gpucheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/sources"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// tolerances has the largest relative errors that rounding explains, by precision.
+var tolerances = map[string]struct{ loss, gradient float64 }{
+	"float32":  {1e-4, 1e-3},
+	"bfloat16": {5e-3, 6e-2},
+}
+
+// smallestShare is the part of the whole gradient's norm below which a tensor's own norm is no
+// measure for its error: its terms have cancelled out.
+const smallestShare = 1e-2
+
+// gradient is the result of a job's first shard.
+type gradient struct {
+	loss    float64
+	values  []float32
+	tensors []training.Tensor
+}
+
+// checkGradients compares each GPU with the CPU.
+func (c *checker) checkGradients(ctx context.Context, file jobFile, precision string) {
+	computeOn := func(name string) (gradient, error) {
+		spec, err := c.loadJob(ctx, file)
+		if err != nil {
+			return gradient{}, err
+		}
+		return c.computeGradient(ctx, spec.What, name)
+	}
+	computeReference := sync.OnceValues(func() (gradient, error) { return computeOn("cpu") })
+	for _, g := range c.gpus {
+		c.runCheck(ctx, fmt.Sprintf("gradient in %s on %s", precision, g.Name), func() (string, error) {
+			if err := findObstacle(g, precision); err != nil {
+				return "", err
+			}
+			reference, err := computeReference()
+			if err != nil {
+				return "", fmt.Errorf("compute on the CPU: %w", err)
+			}
+			got, err := computeOn(g.Name)
+			if err != nil {
+				return "", err
+			}
+			return compareGradients(got, reference, precision)
+		})
+	}
+}
+
+func (c *checker) computeGradient(ctx context.Context, what job.What, deviceName string) (g gradient, err error) {
+	data, closeData, err := c.opener.OpenData(ctx, what.Data)
+	if err != nil {
+		return g, err
+	}
+	defer func() { err = errors.Join(err, closeData()) }()
+	source, err := sources.OnData(ctx, what, data)
+	if err != nil {
+		return g, err
+	}
+	defer source.Close()
+	if err := source.OpenShards(ctx, 0); err != nil {
+		return g, err
+	}
+	dev, err := backends.OpenDevice(backends.DeviceOptions{Name: deviceName, Lanes: 1})
+	if err != nil {
+		return g, err
+	}
+	defer func() { err = errors.Join(err, dev.Close()) }()
+	return computeFirstShard(ctx, source, dev)
+}
+
+func computeFirstShard(ctx context.Context, source training.Source, dev device.Device) (g gradient, err error) {
+	g.tensors = source.Model().Tensors
+	size := training.SizeOf(g.tensors)
+	g.values = make([]float32, size)
+	params := make([]float32, size)
+	if err := source.Init(params); err != nil {
+		return g, err
+	}
+	on := training.Lane{Device: dev}
+	for _, vector := range []*device.F32{&on.Params, &on.Grad} {
+		if *vector, err = device.Alloc[float32](dev, size); err != nil {
+			return g, err
+		}
+		defer dev.Free(vector.Addr)
+	}
+	if on.Lane, err = dev.NewLane(nil); err != nil {
+		return g, err
+	}
+	defer func() { err = errors.Join(err, on.Lane.Close()) }()
+	device.Upload(on.Lane, on.Params, params)
+	device.Upload(on.Lane, on.Grad, g.values)
+	gradients, err := source.OpenLane(on)
+	if err != nil {
+		return g, err
+	}
+	defer gradients.Close()
+	result, err := gradients.Gradient(ctx, 0, 0, nil)
+	if err != nil {
+		return g, err
+	}
+	g.loss = result.Loss
+	device.Download(on.Lane, g.values, on.Grad)
+	return g, on.Lane.Sync()
+}
+
+// compareGradients describes the errors of a result. It fails if rounding cannot explain them.
+func compareGradients(got, reference gradient, precision string) (string, error) {
+	allowed := tolerances[precision]
+	lossError := math.Abs(got.loss/reference.loss - 1)
+	if math.IsNaN(lossError) || lossError > allowed.loss {
+		return "", fmt.Errorf("the loss is %.7g, and %.7g on the CPU; expected a relative error of at most %.0e", got.loss, reference.loss, allowed.loss)
+	}
+	_, wholeNorm := measureDistance(got.values, reference.values)
+	largest := 0.0
+	for _, t := range reference.tensors {
+		end := t.Offset + t.Len()
+		distance, norm := measureDistance(got.values[t.Offset:end], reference.values[t.Offset:end])
+		relative := distance / max(norm, smallestShare*wholeNorm)
+		if math.IsNaN(relative) || relative > allowed.gradient {
+			return "", fmt.Errorf("the gradient of %s differs from the CPU's by %.1e of its norm; expected at most %.0e", t.Name, relative, allowed.gradient)
+		}
+		largest = max(largest, relative)
+	}
+	return fmt.Sprintf("relative to the CPU, the loss differs by %.1e, and each tensor's gradient by at most %.1e", lossError, largest), nil
+}
+
+// measureDistance returns the norm of the difference between two vectors, and that of the second.
+func measureDistance(got, reference []float32) (distance, norm float64) {
+	for i, x := range reference {
+		distance = math.Hypot(distance, float64(got[i])-float64(x))
+		norm = math.Hypot(norm, float64(x))
+	}
+	return distance, norm
+}
