@@ -52,6 +52,8 @@ type Opener struct {
 	OwnStore string
 	// Impatient: an opening does not wait for data that is away, since a worker may reach it.
 	Impatient bool
+	// NativeHost keeps what.isa from the program of a new run, as versions before 0.11 do.
+	NativeHost bool
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
 	// Warn gets the warnings of ListRun from calls that have no writer of their own. It may be nil.

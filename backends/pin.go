@@ -22,6 +22,7 @@ func (o Opener) PinJob(ctx context.Context, spec job.Spec, resume string) (job.P
 func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) {
 	spec := r.Spec
 	o.Log = r.Log
+	o.NativeHost = o.NativeHost || r.NativeHost
 	if spec.What.HasProgram() && !o.Programs {
 		return job.Pin{}, errors.New("what.program: " + job.NoPrograms)
 	}
@@ -37,7 +38,7 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 		return job.Pin{}, err
 	}
 	if err := o.CheckStore(ctx, spec); err != nil {
-		return job.Pin{}, err
+		return job.Pin{}, o.BlameHost(ctx, err, spec.What, DescribeProgram(m), spec.How.Store)
 	}
 	if r.Log != nil {
 		for _, note := range slices.Concat(m.Notes(), slices.Collect(strings.Lines(notes.String()))) {
@@ -45,6 +46,9 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 		}
 	}
 	pin := pins.Of(spec.What, from.URL, from.Step)
+	if opened := DescribeProgram(m); opened != nil {
+		pin.HostProbe = opened.HostProbe
+	}
 	pin.Continues, pin.Notes = from.Continues, strings.Join(slices.Concat(m.Notes(), from.Notes, from.Warnings), "\n")
 	if err == nil {
 		pin.File, err = DescribeProgram(m).PackParts(&spec.What)

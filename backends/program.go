@@ -48,6 +48,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	}
 	options := o.programOptions(*spec, data)
 	options.Advise, options.What.Program.DataSample = true, ""
+	options.What.Program.Host = o.chooseOwnHost(ctx, *w)
 	origin, step, err := o.openOrigin(ctx, w)
 	if err != nil {
 		return nil, fmt.Errorf("--resume %s: %w", o.Resumed, err)
@@ -83,6 +84,10 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
 		w.Program.DataSample, w.Program.StreamVersion = p.DataSample, p.StreamVersion()
+		w.Program.Host = options.What.Program.Host
+		if w.HasUnappliedISA() {
+			p.Notes = append(p.Notes, nativeHostNote)
+		}
 	}
 	return programModel{p.ModelTensors(), p.Description}, nil
 }

@@ -76,6 +76,7 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 		return nil, Start{}, fmt.Errorf("how.store %s: %w", r.Store, s.denied)
 	}
 	o.avoidOwnResult(ctx, &spec.What, s)
+	o.NativeHost = o.NativeHost || s.hasNativeHost()
 	m, err := o.openAsContinuation(ctx, spec, s)
 	if m == nil && err == nil {
 		if err = r.Missing; err == nil {
@@ -86,6 +87,7 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 		return m, Start{}, err
 	}
 	start, err := o.followRule(ctx, *spec, s, func() (Resume, error) { return o.findResume(ctx, *spec, s.StartRequest, warn) })
+	start, err = o.blameHostAtStart(ctx, start, err, spec.What, DescribeProgram(m), s)
 	return m, start, err
 }
 

@@ -40,7 +40,7 @@ func (o Opener) ReadStoredJob(ctx context.Context, set []string, r StartRequest)
 	spec, was := c.Job, &c.Job.What
 	w, p := &spec.What, &spec.What.Program
 	spec.How.Store, spec.How.Secrets, spec.How.StopAt = "", "", 0
-	kept := &rpcpb.Prepared{StartFrom: w.Start.From, StartState: w.Start.State, Shuffle: p.Shuffle}
+	kept := &rpcpb.Prepared{StartFrom: w.Start.From, StartState: w.Start.State, Shuffle: p.Shuffle, ProgramHost: p.Host}
 	if p.Archive != "" {
 		kept.Files = project.WithImports(p.Files, nil)
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/hostprobe"
 )
 
 // ManifestVersion is the oldest version of the layout that this package writes and reads.
@@ -87,11 +88,18 @@ type Volatile struct {
 // Dir returns the name of the directory that the manifest belongs into.
 func (m *Manifest) Dir() string { return Dir(m.Step, m.State) }
 
-// Same reports whether two manifests describe the same checkpoint: all fields but Volatile are
-// equal.
+// Same reports whether two manifests describe the same checkpoint: all fields but Volatile and the
+// description of the writer's CPU are equal.
 func (m *Manifest) Same(o *Manifest) bool {
 	return m.Job == o.Job && m.Step == o.Step && m.State == o.State && m.Numerics == o.Numerics &&
-		maps.Equal(m.Libraries, o.Libraries) && slices.Equal(sortFiles(m.Files), sortFiles(o.Files))
+		maps.Equal(m.listVersions(), o.listVersions()) && slices.Equal(sortFiles(m.Files), sortFiles(o.Files))
+}
+
+// listVersions returns those Libraries that all members of a gang share.
+func (m *Manifest) listVersions() map[string]string {
+	versions := maps.Clone(m.Libraries)
+	delete(versions, hostprobe.ManifestKey)
+	return versions
 }
 
 // SameState reports whether two manifests describe the same state of the same job. Numerics class,

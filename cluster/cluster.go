@@ -207,10 +207,12 @@ func (c *Cluster) deviceOf(i int) string {
 func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 	name := fmt.Sprintf("worker-%d", i)
 	args := []string{
-		"worker", "--coordinators", strings.Join(c.Addresses, ","), "--device", c.deviceOf(i), "--isa",
-		c.config.ISA, "--id", name,
+		"worker", "--coordinators", strings.Join(c.Addresses, ","), "--device", c.deviceOf(i), "--id", name,
 		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file",
 		c.tokenFile, "--sandbox", "off", // the program is the user's own
+	}
+	if c.config.Device != "cuda" { // beside a GPU, only the job's program has a use for the limit
+		args = append(args, "--isa", c.config.ISA)
 	}
 	if !c.config.NeedsKernels || c.config.Device != "cuda" {
 		args = append(args, "--allow-programs")

@@ -174,6 +174,7 @@ func (p *Plan) prepareStore(ctx context.Context) error {
 	err := p.Opener.ProbeStore(ctx, how.Store)
 	if err == nil {
 		err = p.Opener.CheckStore(ctx, p.Job)
+		err = p.Opener.BlameHost(ctx, err, p.Job.What, p.Program, how.Store)
 	}
 	if err != nil {
 		return fmt.Errorf("how.store %s: %w", how.Store, err)

@@ -63,6 +63,9 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		return r.report, err
 	}
 	submission.Key, submission.Local, submission.Fork = "local", true, p.Fork && !p.start.Continues
+	if p.Program != nil {
+		submission.HostProbe = p.Program.HostProbe
+	}
 	if submission.Start, err = describeStart(p.start); err != nil {
 		return r.report, err
 	}

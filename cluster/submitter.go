@@ -186,13 +186,14 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 	r := backends.StartRequest{StartNames: s.nameStart(spec, key), Resume: cmp.Or(resume.checkpoint, s.Resume), Fork: s.Fork, Missing: s.Missing}
 	// A worker chooses the start. This machine needs an earlier attempt only to open the job
 	// without its sources.
-	if IsNamed(spec.How.Store) && (r.Resume != "" || start.run != "" || spec.What.Program.Stream) {
+	if IsNamed(spec.How.Store) && (r.Resume != "" || start.run != "" || spec.What.Program.Stream || spec.What.HasUnappliedISA()) {
 		r.Store = spec.How.Store
 		r.KeyRun = s.findKeyRun(ctx, key, spec.How.Store)
 	}
 	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
 	impatient, unopened := s.Opener, spec
 	impatient.Impatient = true
+	impatient.NativeHost = s.Opener.NativeHost || s.needsNativeHost(ctx, key, spec.What)
 	m, from, err := impatient.OpenAtStart(ctx, &spec, r, s.Warn)
 	switch {
 	case errors.As(err, new(*backends.OpenError)):
@@ -220,14 +221,20 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 	}
 	if IsNamed(spec.How.Store) {
 		if err := s.Opener.CheckRemoteStore(ctx, spec, s.Warn); err != nil {
-			return nil, err
+			return nil, s.Opener.BlameHost(ctx, err, spec.What, backends.DescribeProgram(m), spec.How.Store)
 		}
 	}
 	if spec.What.Program.Stream && (backends.DescribeProgram(m).NeedsParts() || s.findJob(ctx, key) != nil) {
 		// Only a worker writes to the store. And a retry has the parts of the first submission.
 		return s.leaveToWorker(ctx, unopened)
 	}
+	if spec.What.Program.Host != unopened.What.Program.Host && s.mayMissRun(ctx, key, spec) {
+		return s.leaveToWorker(ctx, unopened)
+	}
 	request, err := NewSubmission(ctx, s.Opener, spec, from.Resume)
+	if opened := backends.DescribeProgram(m); err == nil && opened != nil {
+		request.HostProbe = opened.HostProbe
+	}
 	if err == nil && from.Continues {
 		request.Start, err = describeStart(from)
 	}

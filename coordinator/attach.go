@@ -98,7 +98,7 @@ func (l *leadership) finishAttach(a attaching) error {
 		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
 		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg), Probes: a.reg.Probes,
 		IdleLimit:    time.Duration(a.reg.ExitWhenIdleMs) * time.Millisecond,
-		ChoosesStart: a.reg.ChoosesStart, Knows09: a.reg.Knows09, KnowsGRPCRing: a.reg.KnowsRingGrpc,
+		ChoosesStart: a.reg.ChoosesStart, Knows09: a.reg.Knows09, Knows011: a.reg.Knows011, KnowsGRPCRing: a.reg.KnowsRingGrpc,
 	}
 	if h != nil && !isLost {
 		w.Holding = scheduledHolding(h, now)

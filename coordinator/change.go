@@ -148,7 +148,7 @@ const (
 	inheritVersion  = 6 // Demand.inherits
 	retireVersion   = 8 // RetentionApplied
 	jobs09Version   = 8 // Demand.needs09
-	logVersion      = state.RunsVersion
+	logVersion      = state.HostsVersion
 )
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer

@@ -82,6 +82,7 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 
 func (l *leadership) newPreparation(j *logpb.Job, shards []int32, choosesStart bool) *rpcpb.Prepare {
 	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
+	p.HostProbe = j.Demand.GetHostProbe()
 	if state.WaitsForPin(j) {
 		askToPin(l.c.fsm.View(), j, p)
 	} else if state.AwaitsStart(j) && choosesStart {
@@ -145,7 +146,7 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,
 		InheritUrl: state.FindInheritURL(j), Unevaluated: findUnevaluated(j), Unscored: listUnscored(j), SeekAfter: l.findSeekAfter(j),
-		Origin: findOrigin(j), RingGrpc: g.RingGrpc, CreatedMs: g.CreatedMs,
+		Origin: findOrigin(j), RingGrpc: g.RingGrpc, CreatedMs: g.CreatedMs, HostProbe: j.Demand.GetHostProbe(),
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

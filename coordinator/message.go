@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/hostprobe"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -99,6 +100,7 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 			checkText("prepared: data digest", p.GetDataDigest(), maxName),
 			checkText("prepared: start", p.GetStartFrom(), maxURL), checkText("prepared: start state", p.GetStartState(), maxName),
 			checkText("prepared: numerics", p.GetNumerics(), maxURL), checkOrigin(p.GetStart().GetOrigin()),
+			checkText("prepared: host probe", p.GetHostProbe(), hostprobe.MaxText),
 			checkText("prepared: resume URL", p.GetResumeUrl(), maxURL), checkStep(p.GetResumeStep(), 0))
 	}
 	return nil

@@ -19,6 +19,7 @@ import (
 // askToPin makes a worker open a job, with the checkpoints that stand for the runs that it names.
 func askToPin(v state.View, j *logpb.Job, p *rpcpb.Prepare) {
 	p.Pin, p.Fork, p.Start = true, j.Demand.Fork, newStartRequest(j)
+	p.RecordsHost = true
 	choose := func(run string) string {
 		return cmp.Or(findSource(j.Demand.Admission.GetSources(), run), findChoice(v, j.Owner, j.Key, run), run)
 	}
@@ -95,6 +96,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	demand := demandOf(&spec)
 	demand.StorePlace, demand.Fork, demand.Admission = j.Demand.StorePlace, j.Demand.Fork && !m.Continues, admission
 	demand.KeepExtremes, demand.Inherits = j.Demand.KeepExtremes, j.Demand.Inherits
+	demand.HostProbe = m.HostProbe
 	return &logpb.DataPinned{
 		JobId: j.Id, Spec: text, Demand: demand, ResumeUrl: m.ResumeUrl, ResumeStep: m.ResumeStep, Changes: j.Changes,
 		Continues: m.Continues,

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/hostprobe"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/pins"
@@ -167,5 +168,10 @@ func nameChanges(refusal error, c *logpb.JobSubmitted, old *logpb.Job) error {
 	if len(changes) == 0 { // fields outside of the digest, such as the data sample
 		changes = jobdiff.ListFields("what", now.What, was.What)
 	}
-	return fmt.Errorf("%w%s", refusal, jobdiff.Format(append(changes, jobdiff.ListFields("how", now.How, was.How)...)))
+	refusal = fmt.Errorf("%w%s", refusal, jobdiff.Format(append(changes, jobdiff.ListFields("how", now.How, was.How)...)))
+	difference := hostprobe.Compare(c.Demand.HostProbe, old.Demand.HostProbe, "where that job was opened")
+	if difference != "" && hostprobe.MayExplain(now.What, was.What) {
+		return fmt.Errorf("%w. The CPU is the likely cause: %s. To repeat the submission, add --open-on-worker", refusal, difference)
+	}
+	return refusal
 }

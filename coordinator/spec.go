@@ -42,8 +42,16 @@ func demandOf(s *job.Spec) *logpb.Demand {
 		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
 		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
 		Where: s.How.Where.Map(), Program: s.What.HasProgram(), Builds: s.What.Program.Environment != "",
-		Secrets: s.How.Secrets.List(), Precision: s.What.Precision, Needs09: findSettingOf09(s),
+		Secrets: s.How.Secrets.List(), Precision: s.What.Precision, Needs09: findSettingOf09(s), Needs011: findSettingOf011(s),
 	}
+}
+
+// findSettingOf011 returns a setting that versions before 0.11 cannot read, or "".
+func findSettingOf011(s *job.Spec) string {
+	if host := s.What.Program.Host; host != "" {
+		return "what.program.host: " + host
+	}
+	return ""
 }
 
 // findSettingOf09 returns a setting that versions before 0.9 cannot read, or "".

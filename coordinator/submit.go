@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/hostprobe"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
@@ -58,6 +59,7 @@ func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry
 	spec, err := readSpec(req.Spec, req.Unpinned)
 	if err = errors.Join(err, checkText("key", req.Key, maxName), checkText("resume URL", req.ResumeUrl, maxURL),
 		checkText("name of resume", req.Start.GetResumeName(), maxURL), checkText("name of start", req.Start.GetStartName(), maxURL),
+		checkText("host probe", req.HostProbe, hostprobe.MaxText),
 		checkOrigin(req.Start.GetOrigin()), checkText("place of the store", req.StorePlace, maxURL), refuseCredentials(&spec, req)); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
@@ -161,15 +163,23 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 
 // checkNewSettings refuses a job that another coordinator could not read if it became the leader.
 func (n *submission) checkNewSettings(ctx context.Context, d *logpb.Demand) error {
-	if d.Needs09 == "" || n.view.LogVersion() >= jobs09Version {
+	if err := n.checkSetting(ctx, d.Needs09, jobs09Version, "0.9"); err != nil {
+		return err
+	}
+	return n.checkSetting(ctx, d.Needs011, state.HostsVersion, "0.11")
+}
+
+// checkSetting is checkNewSettings for a setting of one release, as "FIELD: VALUE", or for none.
+func (n *submission) checkSetting(ctx context.Context, setting string, version int32, release string) error {
+	if setting == "" || n.view.LogVersion() >= version {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionLimit)
 	defer cancel()
-	if n.l.c.requireLogVersion(ctx, jobs09Version) != nil {
-		field, value, _ := strings.Cut(d.Needs09, ": ")
+	if n.l.c.requireLogVersion(ctx, version) != nil {
+		field, value, _ := strings.Cut(setting, ": ")
 		return status.Errorf(codes.FailedPrecondition,
-			"%s is %q, which needs version 0.9 or later on all coordinators; finish the upgrade, or drop this setting", field, value)
+			"%s is %q, which needs version %s or later on all coordinators; finish the upgrade, or drop this setting", field, value, release)
 	}
 	return nil
 }
@@ -190,6 +200,7 @@ func (n *submission) describe(old *logpb.Job) (*logpb.JobSubmitted, job.Spec, er
 		}
 	}
 	d := demandOf(&spec)
+	d.HostProbe = n.HostProbe
 	// Also with a digest, a worker has to check the data and find the checkpoint to resume from.
 	d.Unpinned, d.Fork = d.Unpinned || n.Unpinned, n.Fork && n.ResumeUrl != ""
 	d.StorePlace = cmp.Or(n.StorePlace, place.Of(spec.How.Store).Resolve().String())

@@ -86,6 +86,9 @@ func (w What) Decisive() What {
 	w.Program.Stream, w.Program.Columns, w.Program.ShuffleBlock = p.Stream, p.Columns, p.ShuffleBlock
 	w.Program.Sparse, w.Program.Joint, w.Program.Env, w.Program.ForkRate = p.Sparse, p.Joint, p.Env, p.ForkRate
 	w.Program.Processes, w.Program.Script = p.Processes, p.Script
+	if p.Host != HostISA {
+		w.Program.Host = p.Host
+	}
 	if p.Processes > 0 { // a waiver then decides which hooks are called
 		w.Program.Waive = p.Waive
 	}

@@ -15,6 +15,8 @@ type PinRequest struct {
 	Log     *slog.Logger // of the job, for notes and what a program prints; may be nil
 	Secrets Secrets      // the values of how.secrets
 	Names   *StartNames  // nil: the job does not look for an earlier attempt in its store
+	// NativeHost says that the leader is too old to record Pin.Host.
+	NativeHost bool
 }
 
 // StartNames identify the run that a command asks for, so that the same command can find it again.
@@ -40,6 +42,8 @@ type Pin struct {
 	UsesEpochs      bool   // for What.Program
 	StreamVersion   int    // for What.Program
 	GradientVersion int    // for What.Program
+	Host            string // for What.Program
+	HostProbe       string // describes the arithmetic of the machine that has opened a program
 	Start           Start  // for What
 	ResumeURL       string // checkpoint to continue from, or empty
 	ResumeStep      ringleader.Step

@@ -14,6 +14,9 @@ type Program struct {
 	Config Values `yaml:"config" json:"config,omitempty"`
 	// public environment variables of the program
 	Env Variables `yaml:"env" json:"env,omitzero"`
+	// The arithmetic of the program's libraries on the CPU: HostPortable or HostISA. Empty: they
+	// choose it by the processor.
+	Host string `yaml:"host" json:"host,omitzero"`
 	// dataset returns parts, such as files, and read(part) yields their examples
 	Stream bool `yaml:"stream" json:"stream,omitzero"`
 	// read yields tables of any length, whose rows are the examples
@@ -87,6 +90,15 @@ const (
 	ShuffleNone   = "none"   // each step has the next examples
 )
 
+// Values of what.program.host.
+const (
+	// HostPortable selects code that gives the same results on x86-64 processors with AVX2.
+	HostPortable = "portable"
+	// HostISA records that what.isa also limits the program's libraries, as it does in runs that
+	// began with version 0.11 or later. Opening the job fills it in. It is not part of the digest.
+	HostISA = "isa"
+)
+
 // Values of what.program.fork_rate.
 const (
 	ForkRateNew    = "new"    // that of the new job alone
@@ -113,6 +125,10 @@ const NoPrograms = "this worker runs no programs; start it with --allow-programs
 
 // HasProgram tells whether a program computes the gradients.
 func (w *What) HasProgram() bool { return w.Program != (Program{}) }
+
+// HasUnappliedISA tells whether the job has a what.isa that does not reach its program. Such a job
+// has not been opened yet, or belongs to a run that began before version 0.11.
+func (w *What) HasUnappliedISA() bool { return w.HasProgram() && w.ISA != "" && w.Program.Host == "" }
 
 // HasOwnOptimizer tells whether the program also updates the parameters.
 func (w *What) HasOwnOptimizer() bool { return w.Optimizer.Name == OfProgram }
@@ -156,6 +172,9 @@ func (c *checker) checkProgram(w *What) {
 		c.addError("what.program.config", "has %d bytes; want at most %d", len(p.Config), maxSource)
 	}
 	c.checkOrder(w)
+	if p.Host != "" {
+		c.checkChoice("what.program.host", p.Host, HostPortable, HostISA)
+	}
 	c.checkTrainer(w)
 	c.checkInt("what.program.examples", int64(p.Examples), 0, 1<<31-1)
 	if len(p.DataSample) > 4096 || !isPrintable(p.DataSample) {

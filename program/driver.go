@@ -23,6 +23,7 @@ import (
 type DriverOptions struct {
 	// Program has the file and its text. With Processes 0, the trainer's arguments decide.
 	Program     job.Program
+	ISA         string   // what.isa
 	Python      string   // empty: python3
 	Environment []string // NAME=VALUE
 	Resumes     bool     // the job has a checkpoint, so the script's own wish to resume is met
@@ -74,6 +75,10 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 			d.Close()
 		}
 	}()
+	host, err := findArithmetic(ctx, Options{What: job.What{Program: o.Program, ISA: o.ISA}, Python: o.Python, Environment: o.Environment, Hang: openLimit})
+	if err != nil {
+		return nil, err
+	}
 	archive, err := pythonArchive()
 	if err != nil {
 		return nil, err
@@ -90,7 +95,7 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	cmd := exec.CommandContext(ctx, cmp.Or(o.Python, "python3"), "/proc/self/fd/3", "drive")
 	cmd.ExtraFiles, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(given[:], d.state), o.Input, o.Output, o.Errors
 	// As in the workers, sets have one order, and a question about the GPU does not start CUDA.
-	cmd.Env = append(withoutLauncher(o.Environment), "PYTHONHASHSEED=0", "PYTORCH_NVML_BASED_CUDA_CHECK=1")
+	cmd.Env = append(host.applyTo(withoutLauncher(o.Environment)), "PYTHONHASHSEED=0", "PYTORCH_NVML_BASED_CUDA_CHECK=1")
 	cmd.Env, cmd.Dir = append(cmd.Env, o.Program.Env.Entries()...), o.Program.Project
 	// Ctrl-C reaches the script by itself, and it may want to clean up.
 	cmd.Cancel, cmd.WaitDelay = func() error { return nil }, endLimit

@@ -25,6 +25,10 @@ func openProgram(ctx context.Context, o *Options) (*pyproc.Process, Description,
 		// This limit stays: the process waits for its forks, and a GPU takes seconds to release.
 		patient.Hang = max(o.Hang, openLimit)
 	}
+	var err error
+	if patient.arithmetic, err = findArithmetic(ctx, patient); err != nil {
+		return nil, Description{}, nil, err
+	}
 	opener, err := startPython(&patient)
 	if err != nil {
 		return nil, Description{}, nil, err

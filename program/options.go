@@ -72,6 +72,11 @@ type Options struct {
 
 	// Origin is the checkpoint whose stream the job goes on with, for Advise; nil: none.
 	Origin *Origin
+	// HostProbe is Description.HostProbe of the machine that has opened the job; empty: unknown.
+	HostProbe string
+
+	arithmetic         arithmetic // of What.Program.Host
+	describesProcessor bool       // the interpreter is only for findArithmetic
 
 	record    *parts.Record // of a stream that was opened before
 	isApart   bool          // see parts.Record

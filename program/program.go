@@ -63,6 +63,8 @@ type Description struct {
 	Outdated string `json:"outdated"`
 	// WithLogs is the Gradient of version 0.7, which also covers all that a trainer logs.
 	WithLogs string `json:"with_logs"`
+	// HostProbe names the CPU, and has hashes of some results of NumPy and PyTorch on it.
+	HostProbe string `json:"host_probe"`
 
 	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
 	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen

@@ -44,7 +44,7 @@ func startPython(o *Options) (*pyproc.Process, error) {
 	}
 	in := pyproc.Interpreter{
 		Python: cmp.Or(o.Python, "python3"), Archive: archive, Dir: cmp.Or(o.What.Program.Project, o.What.Program.Directory), Log: o.Log,
-		Env:     append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o)),
+		Env:     append(o.arithmetic.applyTo(environment(o.Environment)), "CUDA_VISIBLE_DEVICES="+visibleGPU(o)),
 		Sandbox: cmp.Or(o.Sandbox, sandbox.Unconfined(o.User)), Access: o.access,
 	}
 	in.Access.Variables = append(o.What.Program.Env.Entries(), o.Secrets.Entries()...)
@@ -56,6 +56,10 @@ func startPython(o *Options) (*pyproc.Process, error) {
 		if strings.HasPrefix(entry, "RINGLEADER_FUSED_KERNELS=") {
 			in.Access.Variables = append(in.Access.Variables, entry)
 		}
+	}
+	if o.describesProcessor { // NumPy would report a disabled feature as missing
+		in.Env = dropVariables(in.Env, numPyVariables)
+		in.Access.Variables = dropVariables(in.Access.Variables, numPyVariables)
 	}
 	if d := o.Debug; d != nil {
 		in.Access.Variables = append(in.Access.Variables, o.replay.variables...)

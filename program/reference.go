@@ -31,6 +31,9 @@ func TrainReference(ctx context.Context, o Options, steps ringleader.Step) (weig
 		}
 		defer files[i].Close()
 	}
+	if p.options.arithmetic, err = findArithmetic(ctx, p.options); err != nil {
+		return weights, err
+	}
 	process, err := startPython(&p.options)
 	if err != nil {
 		return weights, err

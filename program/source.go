@@ -59,8 +59,9 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 		return nil, asTrainingError(err)
 	}
 	var s *Source
-	if err = cmp.Or(p.compareImports(&o.What), p.rewordForReplay(p.compare(ctx, &o.What))); err == nil {
+	if err = cmp.Or(p.compareImports(&o.What), p.blameHost(p.rewordForReplay(p.compare(ctx, &o.What)))); err == nil {
 		p.noteRevision(&o.What)
+		p.noteOtherHost()
 		p.shareRecord(ctx)
 		p.logMissingBytecode()
 		s, err = newSource(p)
@@ -86,6 +87,7 @@ func newSource(p *Program) (_ *Source, err error) {
 	s.model = training.Model{
 		Tensors: tensors, Spans: spans, Steps: p.steps,
 		DataFiles:     p.listDataFiles(),
+		HostProbe:     p.HostProbe,
 		Growing:       p.Embeddings,
 		SharedMemory:  true,
 		Outliers:      true,

@@ -25,6 +25,8 @@ type Model struct {
 	Inputs json.RawMessage
 	// DataFiles are the files that a program has read, and that no digest covers.
 	DataFiles []checkpoints.DataFile
+	// HostProbe describes the arithmetic of a program's CPU, for checkpoints. It may be empty.
+	HostProbe string
 
 	// SharedMemory says that other processes compute the gradients: parameters and gradients must
 	// lie in memory which they can map. See device.Sharer.

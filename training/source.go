@@ -165,6 +165,8 @@ type Host struct {
 	Log       *slog.Logger
 	Secrets   job.Secrets // the values of how.secrets
 	Job       ringleader.JobID
+	// HostProbe is Model.HostProbe of the machine that has opened the job; empty: unknown.
+	HostProbe string
 	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
 	// may call it.
 	Note func(text string)

@@ -368,6 +368,7 @@ func (a *agent) registration() *rpcpb.Register {
 		Probes:         true,
 		Forks:          true,
 		Knows09:        true,
+		Knows011:       true,
 		KnowsRingGrpc:  true,
 		ChoosesStart:   a.cfg.ChooseStart != nil,
 		ExitWhenIdleMs: (a.cfg.ExitWhenIdle + time.Millisecond - 1).Milliseconds(),

@@ -91,13 +91,14 @@ func (g *generation) newSaver(ctx context.Context, gang saver.Gang) *saver.Saver
 		Gang: gang, Job: as.JobId, Generation: as.Generation, Rank: int(g.rank), Size: g.size, Spec: as.Spec,
 		Store: saver.Store{URL: how.Store, Open: a.stores.openerFor(as.JobId), Limit: g.storeLimit()}, Complete: g.completeStore,
 		Manifest: checkpoints.Manifest{
-			Numerics: g.numericsClass(), Libraries: a.cfg.Libraries, Gathered: g.spec.What.Gathers(),
+			Numerics: g.numericsClass(), Gathered: g.spec.What.Gathers(),
 			Volatile: checkpoints.Volatile{
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},
 		Annotate:   g.origins.writeOrigin,
 		Retire:     newRetire(g.origins.origin, a.cfg.Log.With("job", as.JobId)),
 		Inputs:     func() json.RawMessage { return g.replica.source.Model().Inputs },
+		Libraries:  g.listLibraries,
 		AddResults: g.addResults, Evaluated: g.evaluator.findReport, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
 		Asked: g.evaluator.recordScores, Ranked: g.evaluator.offerStored, Missed: g.noteUnshared, LacksLeader: a.lacksLeader, IsLeaving: a.draining.Load,
 	})
@@ -233,7 +234,7 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 	if err := g.agent.clearJob(ctx, g.assign.JobId, g.spec, g.assign.Clearance, true); err != nil {
 		return g.blameSelf(err)
 	}
-	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec, g.assign.Secrets)
+	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec, g.assign)
 	if err == nil {
 		g.replica.run.Store(int64(g.runNumber()))
 	}

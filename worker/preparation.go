@@ -59,7 +59,7 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 		case m.Start != nil && a.cfg.ChooseStart != nil:
 			err = a.chooseStart(ctx, spec, m, answer)
 		default:
-			err = a.warmUp(ctx, ringleader.JobID(m.JobId), spec, m.Secrets, convertShards(m.Shards))
+			err = a.warmUp(ctx, ringleader.JobID(m.JobId), spec, m, convertShards(m.Shards))
 		}
 		if ctx.Err() != nil {
 			return // the leader does not want it any more
@@ -91,7 +91,10 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, ans
 	switch answer.Fork = m.Fork; {
 	case a.cfg.OpenJob != nil:
 		log := a.cfg.Log.With("job", m.JobId)
-		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log, Secrets: secrets, Names: readStartNames(m.Start)})
+		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{
+			Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log, Secrets: secrets, Names: readStartNames(m.Start),
+			NativeHost: !m.RecordsHost,
+		})
 	case a.cfg.PinJob != nil && !m.Fork:
 		pin, err = a.cfg.PinJob(ctx, spec, m.ResumeUrl)
 	default:
@@ -121,7 +124,7 @@ func (a *agent) endIfBroken(r *replica) {
 
 // warmUp opens a replica and shards, and makes a step with some of them, whose result is dropped:
 // the first step of a process is slow, since it reserves memory and compiles kernels.
-func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, sent *rpcpb.JobSecrets, shards []ringleader.Shard) error {
+func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, sent jobMessage, shards []ringleader.Shard) error {
 	r, err := a.ensureReplica(ctx, id, spec, sent)
 	if err != nil {
 		return err

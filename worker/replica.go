@@ -45,7 +45,7 @@ type replica struct {
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,
 // it is a *training.JobError.
-func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, secrets job.Secrets) (*replica, error) {
+func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, secrets job.Secrets, hostProbe string) (*replica, error) {
 	cfg, h, note := &a.cfg, &a.heartbeat, a.newNoter(id, secrets)
 	if err := checkISA(spec.What.ISA, cfg.Device.Class()); err != nil {
 		return nil, err
@@ -56,6 +56,7 @@ func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.S
 	source, err := cfg.OpenSource(ctx, spec, training.Host{
 		OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use, Secrets: secrets, Job: id,
 		RunNumber: func() int { return int(run.Load()) },
+		HostProbe: hostProbe,
 	})
 	if err != nil {
 		return nil, err
@@ -114,21 +115,27 @@ func (r *replica) close() {
 	r.source.Close()
 }
 
+// jobMessage is a Prepare or an Assign.
+type jobMessage interface {
+	GetSecrets() *rpcpb.JobSecrets
+	GetHostProbe() string
+}
+
 // ensureReplica returns the job's replica. It opens the replica if the worker does not have it, and
 // closes the replica of another job.
-func (a *agent) ensureReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, sent *rpcpb.JobSecrets) (*replica, error) {
+func (a *agent) ensureReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, sent jobMessage) (*replica, error) {
 	if r := a.replicaOf(string(id)); r != nil {
 		return r, nil
 	}
 	a.closeReplica(a.currentReplica())
-	secrets, err := readSecrets(spec, sent)
+	secrets, err := readSecrets(spec, sent.GetSecrets())
 	if err != nil {
 		return nil, err
 	}
 	if err := a.probeStore(ctx, spec.How); err != nil {
 		return nil, err
 	}
-	r, err := a.openReplica(ctx, id, spec, secrets)
+	r, err := a.openReplica(ctx, id, spec, secrets, sent.GetHostProbe())
 	if err != nil {
 		return nil, err
 	}

@@ -82,6 +82,7 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 		g.noteOtherClass(manifest)
 	}
 	if err == nil && !g.isFork(st) {
+		g.noteOtherNumerics(ctx, store, dir, manifest)
 		warning := g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber())
 		if warning != "" && g.rank == 0 {
 			g.replica.note(warning)

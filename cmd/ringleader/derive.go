@@ -68,7 +68,8 @@ func (d *derivation) outline() (spec job.Spec, _ error) {
 	}
 	early := *d // other values of --set may need the trainer's fields beside them
 	early.set = slices.DeleteFunc(slices.Clone(d.set), func(assignment string) bool {
-		return !strings.HasPrefix(assignment, "what.program") && !strings.HasPrefix(assignment, "how.python=")
+		field, _, _ := strings.Cut(assignment, "=")
+		return !strings.HasPrefix(field, "what.program") && field != "how.python" && field != "what.isa"
 	})
 	text, err := early.compose([]byte(`{"what": {"optimizer": {"name": "program"}, "steps": 1}}`))
 	here, errHere := os.Getwd()
@@ -88,7 +89,7 @@ func (d *derivation) outline() (spec job.Spec, _ error) {
 func (d *derivation) startDriver(ctx context.Context, outline job.Spec, output *os.File, resumes bool) (*program.Driver, program.Derived, error) {
 	driver, err := program.StartDriver(ctx, program.DriverOptions{
 		Program: outline.What.Program, Python: outline.How.Python, Environment: opener.Environment, Resumes: resumes,
-		Input: os.Stdin, Output: output, Errors: os.Stderr,
+		ISA: outline.What.ISA, Input: os.Stdin, Output: output, Errors: os.Stderr,
 	})
 	if err != nil {
 		return nil, program.Derived{}, exitcode.With(exitcode.Input, err)
@@ -130,6 +131,7 @@ func (d *derivation) deriveJob(ctx context.Context, p *programOutline, args []st
 	if err != nil {
 		return nil, err
 	}
+	outline.What.Program.Host = opener.ChooseHost(ctx, outline.What)
 	driver, derived, err := d.startDriver(ctx, outline, os.Stderr, false)
 	if err != nil {
 		return nil, err

@@ -77,6 +77,9 @@ The paths in the job file are relative to the working directory, so save it ther
 				if cmd.Flags().Changed("device") {
 					derived.set = append(derived.set, "how.device="+device)
 				}
+				if device == "cuda" { // first, so that the user's --set replaces it
+					derived.set = slices.Insert(derived.set, 0, "what.program.host="+job.HostPortable)
+				}
 				p, err := inspectProgram(args[0], project)
 				if err != nil {
 					return exitcode.With(exitcode.Input, err)

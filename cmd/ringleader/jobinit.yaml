@@ -7,6 +7,9 @@ name: {{scalar .Name}}
 what:
   program:
     file: {{scalar .File}}
+{{- if eq .Device "cuda"}}
+    host: portable         # different CPUs prepare the same data and first weights
+{{- end}}
 {{- if .Project}}
     # All *.py files below this folder are uploaded with the job.
     project: {{scalar .Project}}

@@ -93,6 +93,7 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 			return l.Missing
 		}
 	}
+	outline.What.Program.Host = r.foreseeHost(ctx, outline.What, trained)
 	driver, derived, err := r.startDriver(ctx, outline, os.Stdout, resumes)
 	if err != nil {
 		return err
@@ -197,13 +198,32 @@ func (r *runFlags) checkDir(ctx context.Context, outline job.Spec) error {
 // wish to resume.
 func (r *runFlags) hasCheckpoint(ctx context.Context) bool {
 	has := r.hasRun
-	if store := backends.FindAssignedStore(r.set); !has && store != "" {
-		if !place.IsAbsolute(store) {
-			store = filepath.Join(r.local.Dir, store)
-		}
+	if store := r.findAssignedStore(); !has && store != "" {
 		has, _ = opener.HasCheckpoint(ctx, store) // opening the job reports an error
 	}
 	return has && !r.local.Names.FromScratch
+}
+
+// findAssignedStore returns the how.store that --set assigns, or "".
+func (r *runFlags) findAssignedStore() string {
+	store := backends.FindAssignedStore(r.set)
+	if store == "" || place.IsAbsolute(store) {
+		return store
+	}
+	return filepath.Join(r.local.Dir, store)
+}
+
+// foreseeHost returns the what.program.host that opening the job will choose. The script starts
+// before that, and must compute the same examples. trained may be nil.
+func (r *runFlags) foreseeHost(ctx context.Context, w job.What, trained *backends.Checkpoint) string {
+	if trained != nil {
+		return opener.ChooseHost(ctx, w, trained.URL)
+	}
+	runs := []string{r.local.Dir, r.findAssignedStore()}
+	if !r.local.Fork {
+		runs = append(runs, r.local.Resume)
+	}
+	return opener.ChooseHost(ctx, w, runs...)
 }
 
 func (r *runFlags) parseJob(derived program.Derived) error {

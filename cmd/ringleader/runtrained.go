@@ -64,8 +64,9 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 		changes = append(changes, "the program's examples")
 	}
 	if len(changes) > 0 {
-		return exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it was trained as another job%s; "+
-			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobdiff.Format(changes)))
+		err := fmt.Errorf("--resume %s: it was trained as another job%s; "+
+			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobdiff.Format(changes))
+		return exitcode.With(exitcode.Input, opener.BlameHost(ctx, err, now, backends.DescribeProgram(m), c.URL))
 	}
 	fmt.Fprintf(warn, "note: training is complete, and the script goes on with the model of %s\n", printable.Escape(c.URL))
 	if edits != "" {

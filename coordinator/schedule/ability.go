@@ -17,10 +17,11 @@ type Limits struct {
 type ability struct {
 	noPrograms bool
 	knows09    bool
+	knows011   bool
 	Limits
 }
 
-func (w *Worker) ability() ability { return ability{w.NoPrograms, w.Knows09, w.Limits} }
+func (w *Worker) ability() ability { return ability{w.NoPrograms, w.Knows09, w.Knows011, w.Limits} }
 
 // findObstacle returns why a worker can never train the job, or an empty text.
 func (c *claim) findObstacle(a ability) string {
@@ -29,6 +30,8 @@ func (c *claim) findObstacle(a ability) string {
 		return "what.program: " + job.NoPrograms
 	case c.Demand.Needs09 != "" && !a.knows09:
 		return c.Demand.Needs09 + " needs a worker of version 0.9 or later"
+	case c.Demand.Needs011 != "" && !a.knows011:
+		return c.Demand.Needs011 + " needs a worker of version 0.11 or later"
 	case c.Demand.Program || a.BuiltIn == "" && a.BFloat16 == "":
 		return ""
 	}

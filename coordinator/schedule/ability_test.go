@@ -31,3 +31,12 @@ func TestNewSettingNeedsAWorkerThatKnowsIt(t *testing.T) {
 		}
 	}
 }
+
+func TestHostNeedsAWorkerThatKnowsIt(t *testing.T) {
+	c := claim{Job: &logpb.Job{Demand: &logpb.Demand{Needs011: "what.program.host: portable", Program: true}}}
+	for _, w := range []Worker{{Knows09: true}, {Knows09: true, Knows011: true}} {
+		if got := c.findObstacle(w.ability()); (got == "") != w.Knows011 {
+			t.Errorf("worker knows 0.11 %t: obstacle %q", w.Knows011, got)
+		}
+	}
+}

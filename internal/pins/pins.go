@@ -24,6 +24,7 @@ func listTexts(w *job.What, p *job.Pin, m *rpcpb.Prepared) []text {
 		{&w.Program.DataSample, &p.DataSample, &m.DataSample, false},
 		{&w.Program.Files, &p.Files, &m.Files, true},
 		{&w.Program.Packages, &p.Packages, &m.Packages, true},
+		{&w.Program.Host, &p.Host, &m.ProgramHost, true},
 	}
 }
 
@@ -43,6 +44,7 @@ func Report(p job.Pin, m *rpcpb.Prepared) {
 	m.Examples, m.Joint, m.UsesEpochs = int64(p.Examples), p.Joint, p.UsesEpochs
 	m.StreamVersion, m.GradientVersion = int32(p.StreamVersion), int32(p.GradientVersion)
 	m.ResumeUrl, m.ResumeStep, m.Continues = p.ResumeURL, int64(p.ResumeStep), p.Continues
+	m.HostProbe = p.HostProbe
 	for _, t := range listTexts(new(job.What), &p, m) {
 		*t.message = *t.pin
 	}

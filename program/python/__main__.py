@@ -8,11 +8,13 @@ With the argument drive, it runs a script on the terminal instead: see server/dr
 """
 
 import importlib
+import json
 import os
 import sys
 import zipimport
 
 ARCHIVE = sys.path[0]
+OLDEST_PYTHON = 3, 10
 
 
 class ArchiveImporter(zipimport.zipimporter):
@@ -28,6 +30,25 @@ class ArchiveImporter(zipimport.zipimporter):
         return os.path.join(self.archive, self.prefix, fullname.rpartition(".")[2] + ending)
 
 
+def refuse_python() -> None:
+    """Answers the first request with an error. This file must stay valid in Python 3.6."""
+    found = sys.version.split()[0]
+    needed = ".".join(map(str, OLDEST_PYTHON))
+    error = f"how.python: {sys.executable} is Python {found}; expected {needed} or newer"
+    answer = json.dumps({"error": error, "local": True}).encode()
+    if sys.argv[1] == "drive":  # see REQUESTS and ANSWERS in server/driver.py
+        requests = 4
+        os.write(5, answer)
+    else:  # see core/channel.py
+        requests = int(sys.argv[1])
+        os.write(requests, len(answer).to_bytes(4, "little") + answer)
+    while os.read(requests, 1 << 16):  # the other side may still be sending
+        pass
+    sys.exit(1)
+
+
+if sys.version_info < OLDEST_PYTHON:
+    refuse_python()
 sys.path_hooks.insert(0, ArchiveImporter)
 MAIN = "server.driver" if sys.argv[1] == "drive" else "server.processes"
 importlib.import_module(f"ringleader_lane.{MAIN}").main()

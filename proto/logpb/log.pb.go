@@ -904,10 +904,13 @@ type Demand struct {
 	Admission   *Admission        `protobuf:"bytes,50,opt,name=admission,proto3" json:"admission,omitempty"`                                                                   // absent if an earlier version has admitted the job, and in a local run
 	Secrets     []string          `protobuf:"bytes,60,rep,name=secrets,proto3" json:"secrets,omitempty"`                                                                       // the names in how.secrets
 	// The job does not say which direction of its metric is best, so keep_best keeps both ends.
-	KeepExtremes  bool   `protobuf:"varint,70,opt,name=keep_extremes,json=keepExtremes,proto3" json:"keep_extremes,omitempty"`
-	Inherits      bool   `protobuf:"varint,71,opt,name=inherits,proto3" json:"inherits,omitempty"`  // the rules of version 0.7 for checkpoints apply: see coordinator/state/score.go
-	Precision     string `protobuf:"bytes,80,opt,name=precision,proto3" json:"precision,omitempty"` // what.precision; empty if a version before 0.8 has admitted the job
-	Needs09       string `protobuf:"bytes,94,opt,name=needs09,proto3" json:"needs09,omitempty"`     // a setting of the job that versions before 0.9 cannot read; empty: none
+	KeepExtremes bool   `protobuf:"varint,70,opt,name=keep_extremes,json=keepExtremes,proto3" json:"keep_extremes,omitempty"`
+	Inherits     bool   `protobuf:"varint,71,opt,name=inherits,proto3" json:"inherits,omitempty"`  // the rules of version 0.7 for checkpoints apply: see coordinator/state/score.go
+	Precision    string `protobuf:"bytes,80,opt,name=precision,proto3" json:"precision,omitempty"` // what.precision; empty if a version before 0.8 has admitted the job
+	Needs09      string `protobuf:"bytes,94,opt,name=needs09,proto3" json:"needs09,omitempty"`     // a setting of the job that versions before 0.9 cannot read; empty: none
+	Needs011     string `protobuf:"bytes,150,opt,name=needs011,proto3" json:"needs011,omitempty"`  // the same for version 0.11
+	// Describes the arithmetic of the machine that has opened the program. No rule of the log reads it.
+	HostProbe     string `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1155,6 +1158,20 @@ func (x *Demand) GetPrecision() string {
 func (x *Demand) GetNeeds09() string {
 	if x != nil {
 		return x.Needs09
+	}
+	return ""
+}
+
+func (x *Demand) GetNeeds011() string {
+	if x != nil {
+		return x.Needs011
+	}
+	return ""
+}
+
+func (x *Demand) GetHostProbe() string {
+	if x != nil {
+		return x.HostProbe
 	}
 	return ""
 }
@@ -3498,7 +3515,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
 	"\aown_key\x18\r \x01(\bR\x06ownKey\x12.\n" +
-	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xe9\a\n" +
+	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xa6\b\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3536,7 +3553,10 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rkeep_extremes\x18F \x01(\bR\fkeepExtremes\x12\x1a\n" +
 	"\binherits\x18G \x01(\bR\binherits\x12\x1c\n" +
 	"\tprecision\x18P \x01(\tR\tprecision\x12\x18\n" +
-	"\aneeds09\x18^ \x01(\tR\aneeds09\x1a8\n" +
+	"\aneeds09\x18^ \x01(\tR\aneeds09\x12\x1b\n" +
+	"\bneeds011\x18\x96\x01 \x01(\tR\bneeds011\x12\x1e\n" +
+	"\n" +
+	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

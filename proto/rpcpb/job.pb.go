@@ -893,9 +893,11 @@ type SubmitJobRequest struct {
 	Reopen bool `protobuf:"varint,11,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	// The checkpoints that the caller or ChooseCheckpoint has chosen for resume_url and
 	// what.start.from. Without one, the leader chooses.
-	Sources       []*Source     `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
-	Local         bool          `protobuf:"varint,13,opt,name=local,proto3" json:"local,omitempty"` // the caller runs the cluster for this one job, which leaves no claim in its store
-	Start         *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
+	Sources []*Source     `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
+	Local   bool          `protobuf:"varint,13,opt,name=local,proto3" json:"local,omitempty"` // the caller runs the cluster for this one job, which leaves no claim in its store
+	Start   *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
+	// Describes the arithmetic of the machine that has opened the program. It may be empty.
+	HostProbe     string `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1019,6 +1021,13 @@ func (x *SubmitJobRequest) GetStart() *StartRequest {
 		return x.Start
 	}
 	return nil
+}
+
+func (x *SubmitJobRequest) GetHostProbe() string {
+	if x != nil {
+		return x.HostProbe
+	}
+	return ""
 }
 
 // StartRequest identifies the run that a submission asks for. If the job's store has an earlier
@@ -2651,7 +2660,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06result\x18\a \x01(\tR\x06result\"\xb6\x03\n" +
+	"\x06result\x18\a \x01(\tR\x06result\"\xd6\x03\n" +
 	"\x10SubmitJobRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x1d\n" +
@@ -2669,7 +2678,9 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x06reopen\x18\v \x01(\bR\x06reopen\x123\n" +
 	"\asources\x18\f \x03(\v2\x19.ringleader.rpc.v1.SourceR\asources\x12\x14\n" +
 	"\x05local\x18\r \x01(\bR\x05local\x125\n" +
-	"\x05start\x18Z \x01(\v2\x1f.ringleader.rpc.v1.StartRequestR\x05start\"\xb9\x01\n" +
+	"\x05start\x18Z \x01(\v2\x1f.ringleader.rpc.v1.StartRequestR\x05start\x12\x1e\n" +
+	"\n" +
+	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\"\xb9\x01\n" +
 	"\fStartRequest\x12\x1f\n" +
 	"\vresume_name\x18\x01 \x01(\tR\n" +
 	"resumeName\x12\x1d\n" +

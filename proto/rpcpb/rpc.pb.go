@@ -1566,6 +1566,7 @@ type Register struct {
 	Knows09        bool                   `protobuf:"varint,94,opt,name=knows09,proto3" json:"knows09,omitempty"`                                                                      // the worker reads the jobs of version 0.9
 	KnowsRingGrpc  bool                   `protobuf:"varint,130,opt,name=knows_ring_grpc,json=knowsRingGrpc,proto3" json:"knows_ring_grpc,omitempty"`                                  // the worker knows Assign.ring_grpc
 	Gang           *Gang                  `protobuf:"bytes,140,opt,name=gang,proto3" json:"gang,omitempty"`                                                                            // of holding
+	Knows011       bool                   `protobuf:"varint,150,opt,name=knows011,proto3" json:"knows011,omitempty"`                                                                   // the worker reads the jobs of version 0.11
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1738,6 +1739,13 @@ func (x *Register) GetGang() *Gang {
 		return x.Gang
 	}
 	return nil
+}
+
+func (x *Register) GetKnows011() bool {
+	if x != nil {
+		return x.Knows011
+	}
+	return false
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -2143,6 +2151,8 @@ type Prepared struct {
 	Fork            bool         `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                              // as in Prepare; earlier versions ignore it there, and do not set it here
 	Continues       bool         `protobuf:"varint,90,opt,name=continues,proto3" json:"continues,omitempty"`                                    // resume_url is of an earlier attempt, and not the requested origin
 	Start           *StartChoice `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                                             // answers a Prepare with start and without pin
+	ProgramHost     string       `protobuf:"bytes,150,opt,name=program_host,json=programHost,proto3" json:"program_host,omitempty"`             // what.program.host
+	HostProbe       string       `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`                   // with pin: as in SubmitJobRequest
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2329,6 +2339,20 @@ func (x *Prepared) GetStart() *StartChoice {
 		return x.Start
 	}
 	return nil
+}
+
+func (x *Prepared) GetProgramHost() string {
+	if x != nil {
+		return x.ProgramHost
+	}
+	return ""
+}
+
+func (x *Prepared) GetHostProbe() string {
+	if x != nil {
+		return x.HostProbe
+	}
+	return ""
 }
 
 // AttachResponse is a message from the leader to a worker. The leader sends an assignment after the
@@ -2632,6 +2656,8 @@ type Prepare struct {
 	// starts; resume_url, resume_step and fork then describe the requested origin.
 	Start         *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
 	ResumeStep    int64         `protobuf:"varint,91,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
+	HostProbe     string        `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`        // as in SubmitJobRequest
+	RecordsHost   bool          `protobuf:"varint,151,opt,name=records_host,json=recordsHost,proto3" json:"records_host,omitempty"` // the leader knows Prepared.program_host
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2736,6 +2762,20 @@ func (x *Prepare) GetResumeStep() int64 {
 	return 0
 }
 
+func (x *Prepare) GetHostProbe() string {
+	if x != nil {
+		return x.HostProbe
+	}
+	return ""
+}
+
+func (x *Prepare) GetRecordsHost() bool {
+	if x != nil {
+		return x.RecordsHost
+	}
+	return false
+}
+
 type Registered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -2837,8 +2877,9 @@ type Assign struct {
 	Origin    []byte `protobuf:"bytes,90,opt,name=origin,proto3" json:"origin,omitempty"` // origin.json for the job's checkpoints; empty: they get none
 	// The member sends all gradients in gRPC streams. A ring also works if its members differ in this,
 	// as they can after a coordinator of an earlier version has become the leader.
-	RingGrpc      bool  `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
-	CreatedMs     int64 `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 from leaders before version 0.11
+	RingGrpc      bool   `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
+	CreatedMs     int64  `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 from leaders before version 0.11
+	HostProbe     string `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`  // as in SubmitJobRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3039,6 +3080,13 @@ func (x *Assign) GetCreatedMs() int64 {
 		return x.CreatedMs
 	}
 	return 0
+}
+
+func (x *Assign) GetHostProbe() string {
+	if x != nil {
+		return x.HostProbe
+	}
+	return ""
 }
 
 type Member struct {
@@ -3906,7 +3954,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
 	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoad\x12,\n" +
 	"\x04gang\x18\x82\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gangB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xaa\x06\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xc7\x06\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3929,7 +3977,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x12\x18\n" +
 	"\aknows09\x18^ \x01(\bR\aknows09\x12'\n" +
 	"\x0fknows_ring_grpc\x18\x82\x01 \x01(\bR\rknowsRingGrpc\x12,\n" +
-	"\x04gang\x18\x8c\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gang\x1a8\n" +
+	"\x04gang\x18\x8c\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gang\x12\x1b\n" +
+	"\bknows011\x18\x96\x01 \x01(\bR\bknows011\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3968,7 +4017,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xa5\x05\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xe9\x05\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3999,7 +4048,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\town_fault\x18P \x01(\bR\bownFault\x12\x12\n" +
 	"\x04fork\x18( \x01(\bR\x04fork\x12\x1c\n" +
 	"\tcontinues\x18Z \x01(\bR\tcontinues\x124\n" +
-	"\x05start\x18[ \x01(\v2\x1e.ringleader.rpc.v1.StartChoiceR\x05start\"\xf6\x05\n" +
+	"\x05start\x18[ \x01(\v2\x1e.ringleader.rpc.v1.StartChoiceR\x05start\x12\"\n" +
+	"\fprogram_host\x18\x96\x01 \x01(\tR\vprogramHost\x12\x1e\n" +
+	"\n" +
+	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\"\xf6\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -4017,7 +4069,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05probe\x18P \x01(\v2\x18.ringleader.rpc.v1.ProbeH\x00R\x05probe\x126\n" +
 	"\adismiss\x18d \x01(\v2\x1a.ringleader.rpc.v1.DismissH\x00R\adismissB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"\xde\x02\n" +
+	"\x05Drain\"\xa2\x03\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
@@ -4030,13 +4082,16 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\x125\n" +
 	"\x05start\x18Z \x01(\v2\x1f.ringleader.rpc.v1.StartRequestR\x05start\x12\x1f\n" +
 	"\vresume_step\x18[ \x01(\x03R\n" +
-	"resumeStep\"y\n" +
+	"resumeStep\x12\x1e\n" +
+	"\n" +
+	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12\"\n" +
+	"\frecords_host\x18\x97\x01 \x01(\bR\vrecordsHost\"y\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
 	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
-	"\tdismisses\x18d \x01(\bR\tdismisses\"\xe0\x06\n" +
+	"\tdismisses\x18d \x01(\bR\tdismisses\"\x80\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -4071,7 +4126,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06origin\x18Z \x01(\fR\x06origin\x12\x1c\n" +
 	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpc\x12\x1e\n" +
 	"\n" +
-	"created_ms\x18\x8c\x01 \x01(\x03R\tcreatedMsB\r\n" +
+	"created_ms\x18\x8c\x01 \x01(\x03R\tcreatedMs\x12\x1e\n" +
+	"\n" +
+	"host_probe\x18\x96\x01 \x01(\tR\thostProbeB\r\n" +
 	"\v_seek_after\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +

@@ -103,6 +103,9 @@ func (s *Saver) sealFiles(cp *checkpoint, parts []*checkpoints.Part, reported []
 	if s.cfg.Inputs != nil {
 		manifest.Inputs = s.cfg.Inputs()
 	}
+	if s.cfg.Libraries != nil {
+		manifest.Libraries = s.cfg.Libraries()
+	}
 	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.step, cp.digest, slices.Clone(reported)
 	manifest.Volatile.Time = time.Now().UTC()
 	return s.retryOperation(cp.ctx, cp, mayYield, func(ctx context.Context, store checkpoints.Store) (err error) {

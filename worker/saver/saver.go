@@ -49,6 +49,8 @@ type Config struct {
 	// Libraries and Volatile.
 	Manifest checkpoints.Manifest
 	Inputs   func() json.RawMessage // returns Manifest.Inputs; may be nil
+	// Libraries, which may be nil, replaces Manifest.Libraries once the job's source is open.
+	Libraries func() map[string]string
 	// Complete stores what a checkpoint needs besides its own files. A member calls it before it
 	// writes the manifest. It may be nil.
 	Complete func(ctx context.Context, store checkpoints.Store) error

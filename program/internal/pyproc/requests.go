@@ -274,6 +274,10 @@ type UpdateRequest struct {
 	Attachments                   // the buffers that joint_loss has written
 }
 
+// ProcessorRequest asks what the CPU offers to the interpreter's libraries. The interpreter must be
+// discarded afterwards.
+type ProcessorRequest struct{}
+
 // ForeseeRequest asks whether a trainer will validate in the update of a step.
 type ForeseeRequest struct {
 	Step uint64 `json:"step"`
@@ -319,6 +323,7 @@ func (UpdateRequest) Op() string       { return "update" }
 func (HashRequest) Op() string         { return "hash" }
 func (ForeseeRequest) Op() string      { return "foresee" }
 func (MeasureRequest) Op() string      { return "measure" }
+func (ProcessorRequest) Op() string    { return "describe_processor" }
 func (SettleRequest) Op() string       { return "settle" }
 func (BlankRequest) Op() string        { return "blank" }
 func (HashTablesRequest) Op() string   { return "hash_tables" }

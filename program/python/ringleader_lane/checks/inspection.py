@@ -27,6 +27,7 @@ from ..usercode.ownership import Ownership
 from ..usercode.paths import describe_data_files, list_read
 from ..usercode.world import take_notes, take_sites
 from .gradients import Checked, check_encoder, check_gradients
+from .host import probe_host
 from .notes import list_notes
 from .sample import sample_data
 
@@ -78,6 +79,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "embeds": program.functions.has("users") and program.functions.has("items"),
         "files": list_read(),
         "data_files": describe_data_files(),
+        "host_probe": probe_host(program.device),
     }
     if request["advise"]:
         answer["imports"] = program.modules.list_imports(program.source)

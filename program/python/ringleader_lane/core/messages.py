@@ -333,6 +333,7 @@ class Description(TypedDict, total=False):
     mended: bool
     outdated: str
     with_logs: str
+    host_probe: str
     trainer: bool
     compiles: bool
     torch: bool

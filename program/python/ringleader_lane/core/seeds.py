@@ -78,11 +78,11 @@ def keep_generators() -> Iterator[None]:
 
 
 @contextmanager
-def seed_imports(seed: int) -> Iterator[None]:
+def seed_imports(seed: int, on_torch: Callable[[], None] = lambda: None) -> Iterator[None]:
     """Like seed_libraries, and also seeds a library as soon as the block has imported it.
 
     So random_split in dataset gives the same split on all workers. A seed that the program sets
-    itself comes after the import, and holds.
+    itself comes after the import, and holds. on_torch is called after the import of PyTorch.
     """
     plain_import = builtins.__import__
 
@@ -101,6 +101,8 @@ def seed_imports(seed: int) -> Iterator[None]:
             if library in unseeded and library in sys.modules:
                 unseeded.remove(library)
                 LIBRARIES[library](sys.modules[library], seed)
+                if library == "torch":
+                    on_torch()
         return module
 
     unseeded = set(LIBRARIES)

@@ -30,7 +30,7 @@ from ..core.messages import (
     ShardRequest,
 )
 from ..core.metrics import float_bits, read_metrics
-from ..core.seeds import save_generators, seed_imports, seed_libraries
+from ..core.seeds import save_generators, seed_libraries
 from ..core.streammessages import StreamRequest
 from ..data.apart import call_apart
 from ..data.batches import Batch, map_batch, pack_batch, unpack_batch
@@ -43,8 +43,9 @@ from ..scripts.opening import open_trainer
 from ..step.variables import GlobalNumbers
 from ..trainers.unrepeated import describe_answer
 from ..usercode.modules import Modules, add_to_path
-from ..usercode.paths import seen_paths, watch_paths, written_paths
+from ..usercode.paths import seen_paths, written_paths
 from ..usercode.withheld import watch_environment
+from .loading import watch_loading
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -88,7 +89,7 @@ class Program:
         self.source: str = request["source"]
         add_to_path(self.file, request["project"])
         self.modules = Modules(self.file, request["files"])
-        with seed_imports(self.seed), watch_paths():
+        with watch_loading(self.seed, self.device):
             self.functions = load_functions(request)
             if self.functions.is_script or (
                 self.functions.has("trainer") and not self.functions.has("dataset")
@@ -111,7 +112,7 @@ class Program:
         self.functions.steps = request["steps"]
         self.functions.steps_per_epoch = request["steps_per_epoch"]
         self.functions.validates = request.get("validates", False)
-        with seed_imports(self.seed), watch_paths():
+        with watch_loading(self.seed, self.device):
             self.network: Network = choose_network(self)(self.functions, self.config, self.device)
         if self.is_sparse:
             cast("TorchRecipe", self.network).keep_sparse()

@@ -89,6 +89,11 @@ class Opener:
         divert_writes(request["folder"], request["writable"], request["caches"])
         return {}
 
+    def describe_processor(self, _: Empty) -> Mapping[str, object]:
+        from ..core.processor import describe_processor  # most jobs need none of its imports
+
+        return describe_processor()
+
     def debug(self, request: DebugRequest) -> Empty:
         take_terminal(request["breakpoints"], request["on_error"])
         return {}

@@ -53,3 +53,9 @@ def start_worker(loader: DataLoader[object]) -> None:
     with replace_attributes(worker, _worker_info=info):
         if loader.worker_init_fn:
             loader.worker_init_fn(0)
+
+
+def has_begun_cuda() -> bool:
+    """Tells whether CUDA has started in this process, or is starting in this thread."""
+    starting = getattr(torch.cuda, "_tls", None)
+    return bool(torch.cuda.is_initialized()) or hasattr(starting, "is_initializing")

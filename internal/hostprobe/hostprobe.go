@@ -1,0 +1,96 @@
+// Package hostprobe compares the arithmetic of the CPUs on which programs prepare their data and
+// their first weights.
+//
+// A probe travels as text beside its job, because earlier versions refuse unknown fields in the
+// job itself. It only explains differences: a missing or unreadable probe has none.
+package hostprobe
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// MaxText is the largest size of an encoded probe, in bytes.
+const MaxText = 4096
+
+// ManifestKey is the entry of a manifest's libraries that has the probe of the worker that wrote
+// it. Earlier versions would take a new field of the manifest for damage.
+const ManifestKey = "host"
+
+// probe is the JSON that checks/host.py writes.
+type probe struct {
+	CPU       string            `json:"cpu"`
+	Libraries string            `json:"libraries"`  // with their versions
+	Hashes    map[string]string `json:"hashes"`     // of each operation's result
+	NativeJIT string            `json:"native_jit"` // TORCH_DISABLE_NATIVE_JIT; empty without a GPU
+}
+
+func decodeBoth(here, there string) (a, b probe, ok bool) {
+	ok = json.Unmarshal([]byte(here), &a) == nil && json.Unmarshal([]byte(there), &b) == nil
+	return a, b, ok
+}
+
+// Compare names the operations whose results differ between two probes, and both CPUs. It returns
+// "" if there are none. where describes the second probe, as in "where the job was opened".
+func Compare(here, there, where string) string {
+	a, b, ok := decodeBoth(here, there)
+	operations := slices.DeleteFunc(slices.Sorted(maps.Keys(a.Hashes)), func(name string) bool {
+		return b.Hashes[name] == "" || b.Hashes[name] == a.Hashes[name]
+	})
+	if !ok || len(operations) == 0 {
+		return ""
+	}
+	// A note in a job's history has a limited length.
+	const named = 5
+	list := strings.Join(operations[:min(named, len(operations))], ", ")
+	if more := len(operations) - named; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	switch {
+	case a.Libraries != b.Libraries:
+		a.CPU += ", with " + a.Libraries
+		b.CPU += ", with " + b.Libraries
+	case a.CPU == b.CPU:
+		b.CPU += ", with different features or environment variables"
+	}
+	return printable.Escape(fmt.Sprintf("the results of %s differ between this CPU (%s) and the one %s (%s)", list, a.CPU, where, b.CPU))
+}
+
+// ListNotes returns warnings for a job that continues although two probes differ. host is its
+// what.program.host, and the other arguments are those of Compare.
+func ListNotes(here, there, where, host string) (notes []string) {
+	if difference := Compare(here, there, where); difference != "" {
+		notes = append(notes, difference+". If the program uses such operations on the CPU, its weights depend on the worker; "+Advise(host))
+	}
+	if a, b, ok := decodeBoth(here, there); ok && a.NativeJIT != "" && b.NativeJIT != "" && a.NativeJIT != b.NativeJIT {
+		notes = append(notes, printable.Escape(fmt.Sprintf("TORCH_DISABLE_NATIVE_JIT is %s on this worker, and %s %s. "+
+			"From PyTorch 2.14 on, that selects different GPU kernels; set it in what.program.env", a.NativeJIT, b.NativeJIT, where)))
+	}
+	return notes
+}
+
+// Advise says how to avoid differences in a job with this what.program.host.
+func Advise(host string) string {
+	if host == job.HostPortable {
+		return "what.program.host: portable does not cover this difference, so select one kind of CPU with how.where"
+	}
+	return "in a new run, what.program.host: portable prevents that"
+}
+
+// MayExplain tells whether two opened jobs differ, and only in values that their hosts have
+// computed.
+func MayExplain(a, b job.What) bool {
+	// A faster machine hashes more examples.
+	hasSameSample := strings.HasPrefix(a.Program.DataSample, b.Program.DataSample) || strings.HasPrefix(b.Program.DataSample, a.Program.DataSample)
+	if a.DataDigest == b.DataDigest && hasSameSample && a.Program.Numerics == b.Program.Numerics {
+		return false
+	}
+	a.DataDigest = b.DataDigest
+	return a.Digest() == b.Digest()
+}
