@@ -92,7 +92,8 @@ func (o Opener) explainOtherData(ctx context.Context, w job.What, opened *progra
 	if err != nil {
 		return ""
 	}
-	w.Program.Numerics = c.Job.What.Program.Numerics // a run continues with a different first gradient
+	// A different first gradient does not keep a run from continuing.
+	w.Program.Numerics = c.Job.What.Program.Numerics
 	difference := hostprobe.Compare(opened.HostProbe, c.Manifest.Libraries[hostprobe.ManifestKey], "where the run was trained")
 	if difference == "" || !hostprobe.MayExplain(w, c.Job.What) {
 		return ""

@@ -160,6 +160,7 @@ var filledFields = []struct {
 	without jobFile
 }{
 	{"what.program.joint", towersJob, lineJob},
+	{"what.program.host", lineJob.with("what.isa=avx2"), lineJob},
 	{"what.program.uses_epochs", towersJob, lineJob},
 	{"what.program.stream_version", streamJob.with("what.program.shuffle=none what.program.config.parts=[9,0]"), streamJob},
 	{"what.program.gradient_version", jobFile{text: "what: {program: {file: bags.py}, steps: 4, shards: 2}", python: pythontest.Torch}, towersJob},

@@ -20,7 +20,7 @@ const (
 	// protocol09 adds training.Update.Gather, the wait for a backlog of evaluations, and
 	// allreduce.Group.AllowFewerFrames.
 	protocol09
-	// protocol011 lets a trainer's hooks keep more kinds of values: see training.Update.PlainValues.
+	// protocol011 lets hooks keep more kinds of values: see training.Update.PlainValues.
 	protocol011
 
 	ownProtocol = protocol011

@@ -133,7 +133,8 @@ func (k *cluster) addSupply(of WorkerKind, limit int) {
 		n = min(n+c.maxSize(), limit)
 	}
 	k.settling = false
-	able := ability{knows09: true, knows011: true, noPrograms: of.NoPrograms} // of the leader's own version
+	// New workers are of the leader's own version.
+	able := ability{knows09: true, knows011: true, noPrograms: of.NoPrograms}
 	k.supply = &pool{kind: kind{device: of.Device, class: of.Class}, ability: able, present: n, left: n}
 	for i := range n {
 		k.supply.free = append(k.supply.free, imaginary+strconv.Itoa(state.MaxWorkers+i))

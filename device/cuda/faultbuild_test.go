@@ -63,7 +63,7 @@ func buildFaults(t *testing.T, cache string) string {
 		t.Fatalf("find the CUDA toolkit: %v", err)
 	}
 	nvcc := exec.CommandContext(t.Context(), strings.TrimSpace(string(toolkit))+"/bin/nvcc", "-ptx", "-std=c++17", "-O3", "-fmad=false", "-arch=compute_90",
-		"-U_GNU_SOURCE", "-D_DEFAULT_SOURCE", "-allow-unsupported-compiler") // see scripts/nvcc-ptx.sh
+		"-U_GNU_SOURCE", "-D_DEFAULT_SOURCE", "-allow-unsupported-compiler") // see nvcc-ptx.sh
 	if nvcc.Dir, err = os.MkdirTemp(cache, "compiling-"); err != nil {
 		t.Fatal(err)
 	}

@@ -264,7 +264,7 @@ type RowsRequest struct {
 type UpdateRequest struct {
 	Step        uint64            `json:"step"`
 	Seed        uint64            `json:"seed"`
-	Shards      []json.RawMessage `json:"shards"`       // the extras of the shards that have examples
+	Shards      []json.RawMessage `json:"shards"`       // the extras of the shards with examples
 	Count       int64             `json:"count"`        // see training.Update
 	HasMean     bool              `json:"has_mean"`     // the gradient is on the GPU already
 	Check       bool              `json:"check"`        // the answer must have a proof

@@ -22,7 +22,7 @@ var smallBuiltIn = []string{
 	"what.model.layers=1", "what.model.width=16", "what.model.window=8", "what.model.dim=16", "what.model.item_hidden=32",
 }
 
-// archWithoutBFloat16 is that of a T4. On a later GPU, bfloat16 is missing only after a wrong result.
+// archWithoutBFloat16 is that of a T4. A later GPU lacks bfloat16 only after a wrong result.
 const archWithoutBFloat16 = "sm_75"
 
 // checkBuiltIn checks our own kernels with the recommender. unlisted is the error of cuda.List.
