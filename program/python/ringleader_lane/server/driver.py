@@ -8,6 +8,7 @@ with the trained model.
 from __future__ import annotations
 
 import contextlib
+import gc
 import json
 import os
 import signal
@@ -41,6 +42,9 @@ from ..usercode.withheld import VISIBLE
 from ..usercode.world import World
 
 REQUESTS, ANSWERS, STATE = 4, 5, 6  # files
+# New objects between two searches for garbage while a script starts. Its imports create millions of
+# objects that stay alive, and Python's default would scan them again and again.
+STARTING_THRESHOLD = 100_000
 
 
 class Driver:
@@ -98,6 +102,8 @@ class Driver:
         sys.excepthook = print_error
         self.before_call.enter_context(register_optimizer_step_pre_hook(self.refuse_loop))
         self.before_call.enter_context(defer_gpu())
+        self.before_call.callback(gc.set_threshold, *gc.get_threshold())
+        gc.set_threshold(STARTING_THRESHOLD)
         try:
             run()
         except BaseException as error:
