@@ -18,7 +18,7 @@ from pathlib import Path
 import numpy as np
 import torch
 from torch import nn
-from torch.nn import functional as F
+from torch.nn import functional
 
 ROUNDS = 15
 SETTINGS = {"none": "what.seed=1", "isa": "what.isa=avx2", "portable": "what.program.host=portable"}
@@ -26,7 +26,9 @@ SETTINGS = {"none": "what.seed=1", "isa": "what.isa=avx2", "portable": "what.pro
 
 def prepare_images() -> Callable[[], object]:
     images = torch.randint(256, (8, 3, 375, 500), dtype=torch.uint8)
-    return lambda: F.interpolate(images / 255, (224, 224), mode="bilinear", antialias=True) * 4 - 2
+    return lambda: (
+        functional.interpolate(images / 255, (224, 224), mode="bilinear", antialias=True) * 4 - 2
+    )
 
 
 def prepare_audio() -> Callable[[], object]:
