@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader/backends"
@@ -89,6 +90,7 @@ func computeFirstShard(ctx context.Context, source training.Source, dev device.D
 	if err := source.Init(params); err != nil {
 		return g, err
 	}
+	amplifyMatrices(params, g.tensors)
 	on := training.Lane{Device: dev}
 	for _, vector := range []*device.F32{&on.Params, &on.Grad} {
 		if *vector, err = device.Alloc[float32](dev, size); err != nil {
@@ -114,6 +116,22 @@ func computeFirstShard(ctx context.Context, source training.Source, dev device.D
 	g.loss = result.Loss
 	device.Download(on.Lane, g.values, on.Grad)
 	return g, on.Lane.Sync()
+}
+
+// amplifyMatrices gives each linear map outputs about as large as its inputs. With the small first
+// weights, attention is nearly uniform, and wrong gradients of queries and keys would hardly show.
+func amplifyMatrices(params []float32, tensors []training.Tensor) {
+	for _, t := range tensors {
+		weights := params[t.Offset:][:t.Len()]
+		_, norm := measureDistance(weights, weights)
+		if !t.Decay || norm == 0 {
+			continue
+		}
+		factor := float32(math.Sqrt(float64(slices.Max(t.Shape))) / norm)
+		for i := range weights {
+			weights[i] *= factor
+		}
+	}
 }
 
 // compareGradients describes the errors of a result. It fails if rounding cannot explain them.
