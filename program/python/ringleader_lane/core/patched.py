@@ -31,6 +31,7 @@ OF_TORCH = (
     Patched("torch.optim.lr_scheduler", "SequentialLR", "_schedulers"),
     Patched("torch.optim.lr_scheduler", "CyclicLR", "_scale_fn_custom"),
     Patched("torch.utils.data._utils.worker", "", "_worker_info"),
+    Patched("torch.cuda", "", "_tls"),
     Patched("torch.cuda.memory", "memory_stats_as_nested_dict", "_cuda_memoryStats"),
     Patched("torch._dynamo.eval_frame", "OptimizedModule", "_orig_mod", is_lazy=True),
     Patched("torch.distributed.distributed_c10d", "", "_World _get_default_group", is_lazy=True),
@@ -86,6 +87,7 @@ OF_TRANSFORMERS = (
     Patched("accelerate.state", "PartialState", "num_processes"),
     Patched("trl.trainer.grpo_trainer", "GRPOTrainer", "_buffered_inputs", is_lazy=True),
     Patched("trl.trainer.rloo_trainer", "RLOOTrainer", "_buffered_inputs", is_lazy=True),
+    Patched("trl.trainer.sft_trainer", "SFTTrainer", "_total_train_tokens", "1.20", is_lazy=True),
 )
 
 

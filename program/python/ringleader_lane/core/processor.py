@@ -24,8 +24,8 @@ def describe_processor() -> Processor:
     """Imports NumPy, which reads its variables only once, so discard the process afterwards."""
     import numpy
 
-    core = "core" if read_minor(numpy.__version__) < [2] else "_core"
-    native = sys.modules[f"numpy.{core}._multiarray_umath"]
+    core = "numpy.core" if read_minor(numpy.__version__) < [2] else "numpy._core"
+    native = sys.modules[f"{core}._multiarray_umath"]
     features = [name for name, is_present in native.__cpu_features__.items() if is_present]
     limits_jax = False
     with contextlib.suppress(importlib.metadata.PackageNotFoundError):
