@@ -19,28 +19,32 @@ const nativeHostNote = "what.isa does not limit this program's libraries, becaus
 
 // ChooseHost returns what.program.host for a job that is about to be opened. It follows the first
 // of runs that has a program. They may be empty or missing.
-func (o Opener) ChooseHost(ctx context.Context, w job.What, runs ...string) string {
+func (o Opener) ChooseHost(ctx context.Context, w job.What, runs ...string) (string, error) {
 	if isOpened := w.Program.Numerics != ""; isOpened || !w.HasUnappliedISA() {
-		return w.Program.Host
+		return w.Program.Host, nil
 	}
 	isNative := o.NativeHost
 	for _, run := range runs {
 		if run == "" {
 			continue
 		}
-		if earlier := o.readEarlierJob(ctx, run); earlier.HasProgram() {
+		earlier, err := o.readEarlierJob(ctx, run)
+		if err != nil {
+			return "", err
+		}
+		if earlier.HasProgram() {
 			isNative = earlier.HasUnappliedISA()
 			break
 		}
 	}
 	if isNative {
-		return ""
+		return "", nil
 	}
-	return job.HostISA
+	return job.HostISA, nil
 }
 
 // chooseOwnHost is ChooseHost for the run that the opener resumes. A fork is a new run.
-func (o Opener) chooseOwnHost(ctx context.Context, w job.What) string {
+func (o Opener) chooseOwnHost(ctx context.Context, w job.What) (string, error) {
 	if o.Forks {
 		return o.ChooseHost(ctx, w)
 	}

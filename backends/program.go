@@ -48,7 +48,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	}
 	options := o.programOptions(*spec, data)
 	options.Advise, options.What.Program.DataSample = true, ""
-	options.What.Program.Host = o.chooseOwnHost(ctx, *w)
+	if options.What.Program.Host, err = o.chooseOwnHost(ctx, *w); err != nil {
+		return nil, err
+	}
 	origin, step, err := o.openOrigin(ctx, w)
 	if err != nil {
 		return nil, fmt.Errorf("--resume %s: %w", o.Resumed, err)

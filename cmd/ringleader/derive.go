@@ -131,7 +131,9 @@ func (d *derivation) deriveJob(ctx context.Context, p *programOutline, args []st
 	if err != nil {
 		return nil, err
 	}
-	outline.What.Program.Host = opener.ChooseHost(ctx, outline.What)
+	if outline.What.Program.Host, err = opener.ChooseHost(ctx, outline.What); err != nil {
+		return nil, err
+	}
 	driver, derived, err := d.startDriver(ctx, outline, os.Stderr, false)
 	if err != nil {
 		return nil, err

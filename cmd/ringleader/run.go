@@ -93,7 +93,9 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 			return l.Missing
 		}
 	}
-	outline.What.Program.Host = r.foreseeHost(ctx, outline.What, trained)
+	if outline.What.Program.Host, err = r.foreseeHost(ctx, outline.What, trained); err != nil {
+		return err
+	}
 	driver, derived, err := r.startDriver(ctx, outline, os.Stdout, resumes)
 	if err != nil {
 		return err
@@ -215,7 +217,7 @@ func (r *runFlags) findAssignedStore() string {
 
 // foreseeHost returns the what.program.host that opening the job will choose. The script starts
 // before that, and must compute the same examples. trained may be nil.
-func (r *runFlags) foreseeHost(ctx context.Context, w job.What, trained *backends.Checkpoint) string {
+func (r *runFlags) foreseeHost(ctx context.Context, w job.What, trained *backends.Checkpoint) (string, error) {
 	if trained != nil {
 		return opener.ChooseHost(ctx, w, trained.URL)
 	}
