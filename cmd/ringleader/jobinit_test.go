@@ -160,7 +160,11 @@ func TestInitForGPUs(t *testing.T) {
 	}
 	onCPU, _ := initJob(t, "train.py")
 	onGPU, _ := initJob(t, "train.py", "--device", "cuda")
-	if cpu, gpu := parseJob(t, onCPU), parseJob(t, onGPU); cpu.What != gpu.What || cpu.How.Device != "cpu" || gpu.How.Device != "cuda" {
+	cpu := parseJob(t, onCPU)
+	gpu := parseJob(t, onGPU)
+	portable := cpu.What
+	portable.Program.Host = job.HostPortable
+	if cpu.What.Program.Host != "" || gpu.What != portable || cpu.How.Device != "cpu" || gpu.How.Device != "cuda" {
 		t.Errorf("for CPUs:\n%s\nfor GPUs:\n%s", onCPU, onGPU)
 	}
 	if _, err := command(t, "job", "init", "--device", "cuda:0"); err == nil || !strings.Contains(err.Error(), "allowed: cpu, cuda") {
