@@ -27,7 +27,7 @@ MAX_NAME = 80  # characters of a CPU's name
 def probe_host(device: str) -> str:
     """Returns the JSON that package hostprobe compares. It draws from no shared generator."""
     counts = numpy.arange(SIDE * SIDE) * 611_953 % 1_000_003 + 1
-    values = counts.astype(numpy.float32).reshape(SIDE, SIDE) / 2**20  # exact on any CPU
+    values = (counts.reshape(SIDE, SIDE) / 2**20).astype(numpy.float32)  # exact on any CPU
     operations = list_numpy_operations(values)
     libraries = f"NumPy {numpy.__version__}"
     native_jit = ""
