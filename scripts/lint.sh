@@ -84,7 +84,8 @@ vulnerable() {
 with_cuda() {
   local packages
   mapfile -t packages < <(git grep --untracked -l '^//go:build cuda' -- '*.go' | xargs dirname | sort -u | sed 's|^|./|')
-  CGO_CFLAGS="-I$DRIVER_API -I$(scripts/cuda-toolkit.sh)/include" CGO_LDFLAGS="-L$DRIVER_API -ldl" "$@" -tags cuda "${packages[@]}"
+  # CGO_CFLAGS is part of Go's cache keys, so with it the checkers would analyze all dependencies again.
+  CPATH="$DRIVER_API:$(scripts/cuda-toolkit.sh)/include" LIBRARY_PATH=$DRIVER_API "$@" -tags cuda "${packages[@]}"
 }
 
 # check_scripts SHELLCHECK: checks all shell scripts but the older ones in unchecked-scripts.txt.
