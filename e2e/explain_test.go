@@ -134,8 +134,12 @@ func compareWithAutograd(t *testing.T, kind, run, out string, x explanation) {
 	if same, _ := filepath.Glob(filepath.Join(stopped, "store", filepath.Base(x.Saved))); len(same) != 1 {
 		t.Errorf("%s is not the state of a run that stops before the step", x.Saved)
 	}
-	if kind == "stream" && exportWeightsOf(t, runForkCommand(t, x)) != exportWeightsOf(t, run) {
-		t.Error("a fork without a repair ends with different weights than the run")
+	if kind == "stream" { // a fork would deal out the remaining parts anew
+		resumed := filepath.Join(t.TempDir(), "run")
+		mustRun(t, append(spikeCommand(t, kind, "spike", resumed, out, 0), "--resume", x.Saved)...)
+		if digestOf(t, resumed) != digestOf(t, run) {
+			t.Error("a job that resumes the saved state ends differently than the run")
+		}
 	}
 	weights := filepath.Join(t.TempDir(), "model.safetensors")
 	mustRun(t, "checkpoint", "export", stopped, "--out", weights)
