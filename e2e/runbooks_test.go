@@ -89,10 +89,9 @@ winner=new-$(date +%G-W%V)
 test "$(cat published)" = "$winner"
 rm done-*
 bash week.sh "${winner#new-}"
-cp job.yaml gentle.yaml
-sed -i 's/  shards: 1/&\n  optimizer: {lr: 50}/' job.yaml
+sed -i.right 's/"mean": error/"mean": -error/' train.py
 bash week.sh worse
-mv gentle.yaml job.yaml
+mv train.py.right train.py
 test "$(cat published)" = "$winner"
 ringleader checkpoint export old-worse --out scored.safetensors
 cmp scored.safetensors weekly.safetensors
