@@ -157,3 +157,23 @@ func TestActionAfterWhichUsersLeaveLowersItsItem(t *testing.T) {
 		t.Errorf("a dislike changes the item's score by %g; expected a clear fall", change)
 	}
 }
+
+// A shop that has just begun to log a type, such as "wish", must not have it count as a dislike.
+func TestRareActionIsNoDeadEnd(t *testing.T) {
+	const wish = 2
+	s := newShop()
+	s.cut = s.days
+	s.moreTypes = 1
+	s.edit = func(user int, q *dataset.Sequence) {
+		if user == 1 {
+			q.Action[len(q.Action)-1] = wish
+		}
+	}
+	d := s.open(t)
+	l := fitWithNoise(t, d, &fit{threads: 2, rate: learningRate})
+	q := d.User(0)
+	const item = 15
+	if change := scoreByCounts(l, appendAction(l, q, item, wish))[item] - scoreByCounts(l, q)[item]; change <= -1 {
+		t.Errorf("a wish changes the item's score by %g; expected no clear fall", change)
+	}
+}

@@ -95,6 +95,7 @@ func (t *timeline) lowerDeadEnds(n *Network, groups []*group) {
 }
 
 // isDeadEnd tells whether users almost never choose an item with or after an action of a slot.
+// A few actions do not show that.
 func (t *timeline) isDeadEnd(types *ActionTypes, slot int) bool {
 	var actions, followed float64
 	chosenBy := slices.Repeat([]int{-1}, len(t.firstMS))
@@ -113,5 +114,5 @@ func (t *timeline) isDeadEnd(types *ActionTypes, slot int) bool {
 			}
 		}
 	}
-	return followed <= deadEndShare*actions
+	return actions >= fewestUsers && followed <= deadEndShare*actions
 }
