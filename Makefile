@@ -249,7 +249,7 @@ test-s3: deps ## run only the S3 tests, against a MinIO server, which the first 
 # Options for the benchmark scripts, such as BENCH="--data FOLDER --rounds 5".
 BENCH ?=
 .PHONY: bench-allreduce
-bench-allreduce: build ## compare sums and steps between machines with Gloo's and DDP's, and write docs/records/sums.md
+bench-allreduce: build ## compare sums and steps between machines with Gloo's and DDP's, and write docs/internals/benchmarks.md
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
 	[ "$$(id -u)" != 0 ] || $(MAKE) bench-wire BENCH=
 
@@ -258,37 +258,36 @@ bench-wire: build ## the part of bench-allreduce with limited NICs and flows (BE
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/wire.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
 
 .PHONY: bench-between
-bench-between: build ## compare exact32, exact24 and the last release with DDP and Gloo on two machines; needs root
-	python=$$(scripts/program-python.sh) && before=$(or $(BEFORE),$$(scripts/released-build.sh)) && \
-		$$python scripts/bench/between.py --ringleader $(BIN) --before "$$before" $(BENCH)
+bench-between: build ## compare exact32 and exact24 with DDP and Gloo on two machines (BEFORE=binary adds a column); needs root
+	python=$$(scripts/program-python.sh) && $$python scripts/bench/between.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
 
 .PHONY: bench-transports
-bench-transports: build ## compare --ring-transport auto and grpc with Gloo, and write docs/records/sums.md; needs root
+bench-transports: build ## compare --ring-transport auto and grpc with Gloo, and write docs/internals/benchmarks.md; needs root
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/transports.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-programs
-bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 20 minutes
+bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/internals/benchmarks.md; 20 minutes
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/programs.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-recovery
-bench-recovery: build ## time recovery from faults beside torchft, and write docs/records/recovery.md; 10 minutes
+bench-recovery: build ## time recovery from faults beside torchft, and write docs/internals/benchmarks.md; 10 minutes
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/recovery.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-serve
-bench-serve: build ## compare the server with ONNX Runtime behind FastAPI, and write docs/records/serving.md; 8 minutes
+bench-serve: build ## compare the server with ONNX Runtime behind FastAPI, and write docs/internals/benchmarks.md; 8 minutes
 	python=$$(scripts/python-venv.sh scripts/bench/serving-requirements.txt) && $$python scripts/bench/serving.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-data
-bench-data: build ## measure imports and a worker's share by the size of the log, and write docs/records/data.md; 10 minutes
+bench-data: build ## measure imports and a worker's share by the size of the log, and write docs/internals/benchmarks.md; 10 minutes
 	python3 scripts/bench/data.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-catalogue
-bench-catalogue: build ## measure import, evaluation and serving with a million items or users, and write docs/records/catalogue.md
+bench-catalogue: build ## measure import, evaluation and serving with a million items or users, and write docs/internals/benchmarks.md
 	python=$$(scripts/python-venv.sh scripts/bench/catalogue-requirements.txt) && $$python scripts/bench/catalogue.py --ringleader $(BIN) \
 		$(BEFORE:%=--before %) --minio $$(scripts/minio.sh) $(BENCH)
 
 .PHONY: bench
-bench: build ## compare training steps with PyTorch's, and write docs/records/steps.md; an hour, and 6 GB the first time
+bench: build ## compare training steps with PyTorch's, and write docs/internals/benchmarks.md; an hour, and 6 GB the first time
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/run.py --ringleader $(BIN) $(BENCH)
 
 # The build for CPUs and GPUs, which all packages have. nvcc and the CUDA headers come from the cache.
@@ -324,15 +323,15 @@ emulation: ## compile the emulated GPU into .cache/cuda-build/emulation, for LD_
 	device/cuda/emulation/build.sh $$(scripts/cuda-toolkit.sh) $(CUDA)/emulation
 
 .PHONY: bench-counts
-bench-counts: cuda emulation ## count launches, bytes and products of the published step beside torch.compile's plan, and write docs/records/kernels.md
+bench-counts: cuda emulation ## count launches, bytes and products of the published step beside torch.compile's plan, and write docs/internals/gpu-speed.md
 	python=$$(scripts/python-venv.sh scripts/bench/counts-requirements.txt) && torch=$$(scripts/program-python.sh) && \
 		$$python scripts/bench/counts.py --ringleader $(CUDA_BIN) --emulation $(CUDA)/emulation --torch $$torch
 
 # BEFORE is another binary with kernels, which is measured first.
 .PHONY: bench-feed
-bench-feed: cuda emulation ## time the real job on an emulated GPU whose kernels only take time, and write docs/records/gpu-host.md (BEFORE=binary)
+bench-feed: cuda emulation ## time the real job on an emulated GPU whose kernels only take time, and write docs/internals/gpu-speed.md (BEFORE=binary)
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) go test -tags cuda -vet=off -timeout 30m ./e2e -run '^$$' -bench Feed -benchtime 1x \
-		-feed-before '$(abspath $(BEFORE))' -feed-page $(CURDIR)/docs/records/gpu-host.md
+		-feed-before '$(abspath $(BEFORE))' -feed-page $(CURDIR)/docs/internals/gpu-speed.md
 
 # go test does not notice changes of kernels, so its cache is off.
 test-cuda = $(GOTEST) -tags cuda -vet=off -count=1 -timeout 30m

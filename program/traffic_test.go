@@ -71,7 +71,7 @@ func (l meteredLane) Hash(x device.F32, first uint64) uint64 {
 }
 
 // TestTrafficOfAStep counts the memory traffic of an ordinary step for each of two workers on one
-// machine, in gradients. docs/records/scaling.md is calculated from the file that it checks.
+// machine, in gradients. docs/internals/gpu-speed.md is calculated from the file that it checks.
 func TestTrafficOfAStep(t *testing.T) {
 	s := newStrictStudio(t, true)
 	text, err := os.ReadFile("../scripts/bench/scaling-counts.json")

@@ -68,7 +68,7 @@ func TestReferenceOfCommands(t *testing.T) {
 	fmt.Fprintf(&page, "# Commands\n\n<!-- Generated from the commands by: %s -->\n\n"+
 		"`ringleader COMMAND --help` prints the same, with examples. The [exit code](exit-codes.md) says how a command ended.\n\n"+
 		"## Runs and jobs\n\n%s A folder that is a run comes before a job with its name as the key.\n\n"+
-		"## Shared flags\n\n`--json FILE` and `--json -`, the forms of version 0.4, work too. So put `--json` after the arguments.\n%s",
+		"## Shared flags\n\n`--json FILE` and `--json -` work too. So put `--json` after the arguments.\n%s",
 		updateCommand, toMarkdown(aboutRuns), flagTable)
 	for _, row := range slices.Sorted(maps.Keys(uses)) {
 		if uses[row] >= sharedFrom {
@@ -152,9 +152,12 @@ func TestReferenceOfHTTP(t *testing.T) {
 		Components struct{ Schemas map[string]apiNode }
 	}
 	noError(t, json.Unmarshal(text, &api))
+	const file = "../../docs/reference/http.md"
+	present, err := os.ReadFile(file)
+	noError(t, err)
+	introduction, _, _ := strings.Cut(string(present), "## Paths\n")
 	var page strings.Builder
-	fmt.Fprintf(&page, "# HTTP API\n\n<!-- Generated from gateway/openapi.json by: %s -->\n\n"+
-		"[Pages and API](http.md) says how to call these paths. An error is a [Problem](#problem).\n\n## Paths\n", updateCommand)
+	fmt.Fprintf(&page, "%s## Paths\n\n<!-- The rest of this page is generated from gateway/openapi.json by: %s -->\n", introduction, updateCommand)
 	addItem := func(name, kind, description string) {
 		if kind != "" {
 			name += " (" + kind + ")"
@@ -193,5 +196,5 @@ func TestReferenceOfHTTP(t *testing.T) {
 			addItem("`"+field+"`", p.formatType(), p.Description)
 		}
 	}
-	checkGenerated(t, "../../docs/reference/http-api.md", page.String())
+	checkGenerated(t, file, page.String())
 }

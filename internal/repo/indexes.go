@@ -19,8 +19,7 @@ func checkIndexes(t *Tree) []string {
 	}
 	var found []string
 	for _, f := range t.Files {
-		if !strings.HasPrefix(f.Path, "docs/") || path.Ext(f.Path) != ".md" ||
-			path.Base(f.Path) == "README.md" || path.Dir(f.Path) == "docs/records" {
+		if !strings.HasPrefix(f.Path, "docs/") || path.Ext(f.Path) != ".md" || path.Base(f.Path) == "README.md" {
 			continue
 		}
 		dir := path.Dir(f.Path)

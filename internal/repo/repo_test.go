@@ -174,7 +174,7 @@ func TestRules(t *testing.T) {
 		{"references", "document", []string{"a.go", "package a\n// See gone" + ".md."}, "a.go:2: mentions gone" + ".md"},
 		{"references", "link", []string{"docs/a.md", "[b](b.svg)"}, "docs/a.md:1: links to b.svg"},
 
-		{"indexes", "listed", []string{"docs/README.md", "* [A](guides/a.md)", "docs/guides/a.md", "# A", "docs/records/b.md", "# B"}, ""},
+		{"indexes", "listed", []string{"docs/README.md", "* [A](guides/a.md)", "docs/guides/a.md", "# A"}, ""},
 		{"indexes", "page", []string{"docs/README.md", "", "docs/guides/a.md", "# A\n"}, "docs/README.md: lacks the line * [A](guides/a.md)"},
 		{"indexes", "decision", []string{"docs/decisions/README.md", "# All", "docs/decisions/1.md", "# 1"}, "docs/decisions/README.md: lacks the line * [1](1.md)"},
 	} {

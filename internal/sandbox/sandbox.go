@@ -2,7 +2,7 @@
 // files of other jobs. The kernel enforces that with Landlock: see landlock(7). No process of a
 // command outlives it.
 //
-// Begin with New and Sandbox.Start. docs/reference/security.md says what is protected.
+// Begin with New and Sandbox.Start. docs/guides/cluster/security.md says what is protected.
 package sandbox
 
 import (

@@ -1,4 +1,4 @@
-"""Types of the JSON that the command prints. docs/reference/http-api.md describes each field.
+"""Types of the JSON that the command prints. docs/reference/http.md describes each field.
 
 The documents are plain dicts, so a list of them is a table for pandas or Polars. They may have
 further keys. Times are texts in RFC 3339.

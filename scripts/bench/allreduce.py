@@ -9,7 +9,7 @@
 Sums between machines run in network namespaces that are joined by veth links, so that no memory is
 shared. They need root, and are left out without it. Slow links are the same, limited to 1 Gbit/s.
 
-Writes docs/records/sums.md. Times are those of the slowest process of a round, CPU seconds those of
+Writes docs/internals/benchmarks.md. Times are those of the slowest process of a round, CPU seconds those of
 all processes. Needs torch, and gcc to run Gloo with cubic congestion control.
 """
 import argparse, collections, datetime, json, os, pathlib, resource, signal, statistics, subprocess, sys, tempfile, time
@@ -33,7 +33,7 @@ def arguments():
     p.add_argument("--rounds", type=int, default=7, help="sums that are timed in each lap")
     p.add_argument("--json", help="where every single result is kept")
     p.add_argument("--render", action="store_true", help="measure nothing, take what --json has")
-    p.add_argument("--out", default=str(ROOT / "docs" / "records" / "sums.md"))
+    p.add_argument("--out", default=str(ROOT / "docs/internals/benchmarks.md"))
     # run the Gloo side, or one member of it, and print its results as JSON
     p.add_argument("--gloo", action="store_true", help=argparse.SUPPRESS)
     p.add_argument("--gloo-flows", type=int, default=1, help=argparse.SUPPRESS)

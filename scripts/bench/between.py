@@ -1,7 +1,7 @@
 """Compares exact32, exact24 and the last release with DistributedDataParallel and Gloo between two
-machines. Prints a table, and writes it to docs/records/sums.md. Needs root and torch.
+machines. Prints a table, and writes it to docs/internals/benchmarks.md. Needs root and torch.
 
-    python between.py --before BINARY [--ringleader BINARY] [--only steps|sums|recovery]
+    python between.py [--before BINARY] [--ringleader BINARY] [--only steps|sums|recovery]
 """
 
 import argparse
@@ -95,11 +95,7 @@ def measure_sum(case: Sum, sides: list[Side], laps: int) -> list[str]:
         ours = take_turns(commands, laps if case.limits.card else 2 * laps + 1)
         if case.cores:
             gigabytes = len(places) * case.count_mib() * 2**20 / 1e9
-            return [
-                case.title,
-                "",
-                *(f"{s / ours[0]:.2f} ({s / gigabytes:.2f} s/GB)" for s in ours),
-            ]
+            return [case.title, "", *(f"{s / gigabytes:.2f} s/GB" for s in ours)]
         theirs = min(take_turns(peers, 1 if case.limits.card else laps))
     return format_speeds(case.title, "Gloo", theirs, ours)
 
@@ -120,16 +116,18 @@ def main() -> None:
     parts = {"steps": measure_steps, "sums": measure_sums, "recovery": measure_recovery}
     parser = argparse.ArgumentParser()
     parser.add_argument("--ringleader", default=wire.ROOT / "bin/ringleader", type=Path)
-    parser.add_argument("--before", required=True, type=Path, help="a binary of the last release")
+    parser.add_argument("--before", type=Path, help="a second binary, which adds a column")
     parser.add_argument("--only", action="append", choices=parts, help="prints, and writes no page")
     parser.add_argument("--laps", type=int, default=3, choices=range(1, 10))
-    parser.add_argument("--out", default=wire.ROOT / "docs/records/sums.md")
+    parser.add_argument("--out", default=wire.ROOT / "docs/internals/benchmarks.md")
     options = parser.parse_args()
     if not machines.are_possible():
         raise SystemExit("between.py: network namespaces need root and iproute2")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the namespaces are removed
-    before, today = str(options.before.resolve()), str(options.ringleader.resolve())
-    sides = [Side(before, "exact32"), Side(today, "exact32"), Side(today, "exact24")]
+    today = str(options.ringleader.resolve())
+    sides = [Side(today, "exact32"), Side(today, "exact24")]
+    if options.before:
+        sides.insert(0, Side(str(options.before.resolve()), "exact32"))
     lines = [wire.format_table(["", "peer", *(side.describe() for side in sides)], [])]
     print(lines[0], flush=True)
     for part in options.only or parts:

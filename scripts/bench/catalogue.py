@@ -1,5 +1,5 @@
 """Measures the way from an import to the server with large catalogues, on MinIO and one thread.
-Writes docs/records/catalogue.md.
+Writes docs/internals/benchmarks.md.
 
     python catalogue.py --minio BINARY [--before BINARY] [--sizes small,items,users] [--limit 60]
 
@@ -184,7 +184,7 @@ def main() -> None:
     parser.add_argument("--sizes", default=",".join(SIZES))
     parser.add_argument("--limit", type=int, default=60, help="CPU seconds of an earlier command")
     parser.add_argument("--score", action="store_true", help="only the learned score and requests")
-    options, out = parser.parse_args(), ROOT / "docs/records/catalogue.md"
+    options, out = parser.parse_args(), ROOT / "docs/internals/benchmarks.md"
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are ended
     binaries = [str(b.resolve()) for b in (options.before, options.ringleader) if b]
     minio, method = (

@@ -1,5 +1,6 @@
 """Counts the published step on the emulated GPU and in the plan of torch.compile, counts the
-instructions of the compiled kernels, and writes docs/records/kernels.md. See `make bench-counts`."""
+instructions of the compiled kernels, and writes docs/internals/gpu-speed.md.
+See `make bench-counts`."""
 
 import argparse
 import json
@@ -107,7 +108,7 @@ def main() -> None:
     parts = {"instructions": instruction_table(), "step": step_tables(parser.parse_args())}
     for part, text in parts.items():
         print(text, end="\n\n")
-        page.write(ROOT / "docs/records/kernels.md", part, text)
+        page.write(ROOT / "docs/internals/gpu-speed.md", part, text)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 """Compares the job of `ringleader job init` with the same job in PyTorch, by the CPU time of a token
-on one thread. Rewrites a section of docs/records/steps.md.
+on one thread. Rewrites a section of docs/internals/benchmarks.md.
 
   python default_job.py [--data FOLDER ...] [--rounds 3] [--dry-run]
 
@@ -36,7 +36,7 @@ def arguments() -> argparse.Namespace:
         "--data", action="append", default=[], help="folder of an imported data set (repeatable)"
     )
     p.add_argument("--rounds", type=int, default=3)
-    p.add_argument("--out", default=str(run.ROOT / "docs" / "records" / "steps.md"))
+    p.add_argument("--out", default=str(run.ROOT / "docs/internals/benchmarks.md"))
     p.add_argument("--dry-run", action="store_true", help="print the section, leave --out as it is")
     o = p.parse_args()
     if o.rounds < 1:

@@ -181,7 +181,7 @@ def main() -> None:
         torch = importlib.metadata.version("torch")
         measured = f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {torch}."
         page.write(
-            ROOT / "docs" / "records" / "programs.md", "race", "\n".join([measured, "", *rows])
+            ROOT / "docs/internals/benchmarks.md", "race", "\n".join([measured, "", *rows])
         )
 
 

@@ -4,7 +4,7 @@ recovery`, and the loss of a replica with torchft (PyTorch).
   python recovery.py [--trials 20] [--faults kill,hang,partition,leader,join,drain]
                      [--peer-trials 5] [--json FILE]
 
-Writes docs/records/recovery.md. Both programs train about four million parameters on two workers with
+Writes docs/internals/benchmarks.md. Both programs train about four million parameters on two workers with
 one thread each. For torchft, one of two replicas is killed, and the time is measured until the other
 replica has committed a step alone: with default settings and with shorter heartbeats. Needs torch and
 torchft.
@@ -35,7 +35,7 @@ def arguments():
     p.add_argument("--peer-trials", type=int, default=5)
     p.add_argument("--json", help="where every single result is kept")
     p.add_argument("--render", action="store_true", help="measure nothing, take what --json has")
-    p.add_argument("--out", default=str(ROOT / "docs" / "records" / "recovery.md"))
+    p.add_argument("--out", default=str(ROOT / "docs/internals/benchmarks.md"))
     # run a torchft replica with these settings, as JSON
     p.add_argument("--replica", help=argparse.SUPPRESS)
     return p.parse_args()

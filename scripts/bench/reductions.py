@@ -1,4 +1,4 @@
-"""Prints the CPU time of a training step with each reduction, for docs/records/steps.md.
+"""Prints the CPU time of a training step with each reduction, for docs/internals/benchmarks.md.
 
 python3 reductions.py RINGLEADER DATA
 """

@@ -1,5 +1,5 @@
 """Compares training steps of ringleader with the same steps in PyTorch on this machine. The programs
-run in turn. Writes docs/records/steps.md. `make bench` provides the Python that this script needs.
+run in turn. Writes docs/internals/benchmarks.md. `make bench` provides the Python that this script needs.
 
   python run.py [--rounds 3] [--data FOLDER ...] [--only step|train] [--size small|medium]
                 [--skip PATTERN] [--steps 8] [--dry-run]
@@ -26,7 +26,7 @@ def arguments():
     p.add_argument("--only", choices=["step", "train"])
     p.add_argument("--size", choices=list(SIZES), help="on data sets, only this size")
     p.add_argument("--skip", default="", metavar="PATTERN", help="leave out runs whose label matches, for example PyTorch.*bfloat16 where it takes a minute a step")
-    p.add_argument("--out", default=str(ROOT / "docs" / "records" / "steps.md"))
+    p.add_argument("--out", default=str(ROOT / "docs/internals/benchmarks.md"))
     p.add_argument("--dry-run", action="store_true", help="print the section, leave --out as it is")
     p.add_argument("--results", default=str(CACHE / "results.json"), help="where every single result is kept")
     p.add_argument("--render", action="store_true", help="measure nothing, take what --results has")
@@ -179,9 +179,9 @@ def section(groups, facts):
              + (f" Variants skipped: {len(facts['left_out'])}." if facts.get("left_out") else ""), ""]
     groups = dict(groups)
     if step := groups.pop(STEP, None):
-        lines += ["### Step on synthetic data", "", *step_table(step), ""]
+        lines += ["#### Step on synthetic data", "", *step_table(step), ""]
     if groups:
-        lines += ["### Training on data sets", "", "Time of a token; peak memory.", "", *train_table(groups)]
+        lines += ["#### Training on data sets", "", "Time of a token; peak memory.", "", *train_table(groups)]
     return "\n".join(lines)
 
 

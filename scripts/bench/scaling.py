@@ -1,4 +1,4 @@
-"""Calculates the steps of 2 to 64 GPUs, and writes docs/records/scaling.md. It uses no GPU.
+"""Calculates the steps of 2 to 64 GPUs, and writes docs/internals/gpu-speed.md. It uses no GPU.
 
 That page explains the model. TestTrafficOfAStep in program/ checks scaling-counts.json.
 """
@@ -160,7 +160,7 @@ def describe_gang(job: Job, gpus: int, sent: float) -> dict[str, str]:
 
 
 def main() -> None:
-    file = HERE.parent.parent / "docs/records/scaling.md"
+    file = HERE.parent.parent / "docs/internals/gpu-speed.md"
     page.write(file, "counts", describe_counts())
     head = ["job, and the kernels of a shard"]
     head += [f"{gpus} GPUs" + (", `exact24`" if sent < 1 else "") for gpus, sent in GANGS]

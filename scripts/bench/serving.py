@@ -4,7 +4,7 @@ Runtime. One server runs at a time. Both answer the same requests on the same ma
   python serving.py [--run demo-run/faulted] [--data demo-run/data] [--rates 100,300,500]
                     [--laps 5] [--time 10s] [--json FILE]
 
-Writes docs/records/serving.md. CPU time is that of all processes of the server.
+Writes docs/internals/benchmarks.md. CPU time is that of all processes of the server.
 """
 import argparse, contextlib, datetime, json, os, pathlib, signal, statistics, subprocess, sys, time, urllib.request
 
@@ -29,7 +29,7 @@ def arguments():
     p.add_argument("--time", default="10s", help="length of each load")
     p.add_argument("--json", help="where every single result is kept")
     p.add_argument("--render", action="store_true", help="measure nothing, take what --json has")
-    p.add_argument("--out", default=str(ROOT / "docs" / "records" / "serving.md"))
+    p.add_argument("--out", default=str(ROOT / "docs/internals/benchmarks.md"))
     return p.parse_args()
 
 

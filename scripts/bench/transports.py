@@ -1,5 +1,5 @@
 """Compares the two values of --ring-transport with Gloo. Prints a table, and writes it to
-docs/records/sums.md. Needs root and torch.
+docs/internals/benchmarks.md. Needs root and torch.
 
     python transports.py [--ringleader BINARY] [--laps 3] [--out FILE]
 """
@@ -91,7 +91,7 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--ringleader", default=wire.ROOT / "bin/ringleader", type=Path)
     parser.add_argument("--laps", type=int, default=3, choices=range(1, 10))
-    parser.add_argument("--out", default=wire.ROOT / "docs/records/sums.md")
+    parser.add_argument("--out", default=wire.ROOT / "docs/internals/benchmarks.md")
     options = parser.parse_args()
     if not machines.are_possible():
         raise SystemExit("transports.py: network namespaces need root and iproute2")

@@ -1,5 +1,5 @@
 """Times sums and whole steps between machines with limited cards and flows, relative to Gloo and
-DistributedDataParallel. Writes three tables of docs/records/sums.md. Needs root and torch.
+DistributedDataParallel. Writes three tables of docs/internals/benchmarks.md. Needs root and torch.
 
     python wire.py [--ringleader BINARY] [--before BINARY] [--only sums,steps,pinnerformer]
 """
@@ -288,7 +288,7 @@ def main() -> None:
     parser.add_argument("--before", type=Path, help="an earlier binary, which gets a column too")
     parser.add_argument("--only", default=",".join(parts))
     parser.add_argument("--laps", type=int, default=3)
-    parser.add_argument("--out", default=ROOT / "docs/records/sums.md")
+    parser.add_argument("--out", default=ROOT / "docs/internals/benchmarks.md")
     options = parser.parse_args()
     if not machines.are_possible():
         raise SystemExit("wire.py: network namespaces need root and iproute2")

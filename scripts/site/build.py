@@ -17,6 +17,7 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 INDEX = ROOT / "docs/README.md"
+FOR_CONTRIBUTORS = ("docs/decisions", "docs/internals/testing.md")
 IMAGES = {".png", ".svg"}
 UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 
@@ -39,7 +40,8 @@ def find_page(source: Path) -> Path:
 def render_source(source: Path) -> str:
     """Returns a file or folder as Markdown, whose links are relative to the repository's files."""
     if source.suffix == ".md":
-        return source.read_text()
+        is_for_contributors = any(source.is_relative_to(ROOT / p) for p in FOR_CONTRIBUTORS)
+        return (UNSEARCHED if is_for_contributors else "") + source.read_text()
     heading = f"{UNSEARCHED}# `{source.relative_to(ROOT)}`\n\n"
     if source.is_dir():
         names = sorted(

@@ -20,7 +20,7 @@ from .tensors import Tensors
 HOST_PIECES = 64  # at most; each costs a message
 PIECES, MIN_PIECE = 6, 1 << 20  # on a GPU, where each costs launches; elements
 # With the fused kernels, a large model has more pieces. A piece of FINE_PIECE elements hides more
-# of the all-reduce than it costs in Python: see docs/records/scaling.md.
+# of the all-reduce than it costs in Python: see docs/internals/gpu-speed.md.
 MOST_PIECES, FINE_PIECE = 24, 1 << 24
 
 
