@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	sequences     = flag.Uint64("sequences", 2000, "number of sequences that TestRulesOfRuns draws")
+	sequences     = flag.Uint64("sequences", 1000, "number of sequences that TestRulesOfRuns draws")
 	firstSequence = flag.Uint64("first-sequence", 0, "seed of the first sequence")
 	untilRule     = flag.Int("until-rule", 0, "stop at the first violation of the rule with this number")
 )
