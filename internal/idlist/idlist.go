@@ -24,6 +24,7 @@ var (
 	quoted   = regexp.MustCompile(`^"([^"]|"")*"$`)
 	// pandas and R write row numbers in a first column that has no name.
 	numberedHeader = regexp.MustCompile(`^(?:"")?([,;])[^,;]+$`)
+	savedByNumPy   = regexp.MustCompile(`^\d\.\d{18}e\+\d\d$`)
 	rowNumber      = regexp.MustCompile(`^(\d+|"\d+")$`)
 	columnName     = regexp.MustCompile(`(?i)^(id|sku|(user|item|customer|product)([_ ]?id)?)$`)
 )
@@ -37,6 +38,9 @@ func Parse(file string, isKnown func(id string) bool) ([]string, error) {
 		text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
 		if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
 			return nil, fmt.Errorf("line %d is %.40q: expected plain text in UTF-8 without tabs, with one id on each line", i+1, text)
+		}
+		if savedByNumPy.MatchString(text) && !isKnown(text) {
+			return nil, fmt.Errorf("line %d is %q, a float that may have lost digits: expected the id itself, as np.savetxt writes it with fmt=\"%%d\"", i+1, text)
 		}
 		if text != "" {
 			lines = append(lines, line{i + 1, text})
@@ -110,7 +114,7 @@ func refuseColumns(lines []line, isKnown func(string) bool) error {
 		for _, separator := range separators {
 			for field := range strings.SplitSeq(l.text, separator) {
 				id := strings.Trim(field, ` "'[]`)
-				if field != l.text && (isKnown(id) || separator != " " && columnName.MatchString(id)) {
+				if id != l.text && (isKnown(id) || separator != " " && columnName.MatchString(id)) {
 					return fmt.Errorf("line %d is %.40q, which looks like several columns: expected one id on each line, "+
 						"in double quotes if it contains %q", l.number, l.text, separator)
 				}

@@ -77,3 +77,12 @@ func TestParseReadsCSV(t *testing.T) {
 		}
 	}
 }
+
+// TestDisguisedIDs: taking these lines for unknown ids would erase nobody.
+func TestDisguisedIDs(t *testing.T) {
+	for _, file := range []string{"7.000000000000000000e+00\n", "[7]", `["7"]`} {
+		if ids, err := Parse(file, func(id string) bool { return id == "7" }); err == nil {
+			t.Errorf("%q has the ids %q; expected an error", file, ids)
+		}
+	}
+}
