@@ -136,6 +136,7 @@ func (g *gang) stop() {
 
 func (g *gang) evaluate(st *checkpoints.State) {
 	score := float64(weightOf(st))
+	g.curves.AddStep(curves.Entry{Step: st.Step, Time: time.Now()})
 	g.curves.AddEvaluation(curves.Entry{Step: st.Step, Time: time.Now(), Score: &curves.Score{Metric: curves.Metric{Name: "score"}, Value: score}})
 	g.cluster.apply(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
 		JobId: g.id, Step: int64(st.Step), Score: score, Metric: &logpb.Metric{Name: "score"},

@@ -162,15 +162,21 @@ func TestOriginsThatOnlyWarn(t *testing.T) {
 	testWorld(t, func(t *testing.T, w *world) {
 		first := w.trainLabels(runmodel.Command{Name: "a"}, 0)
 		second := w.trainLabels(runmodel.Command{Name: "b"}, 1)
-		third := w.trainLabels(runmodel.Command{Name: "c"}, 2)
-		w.Damage(first, checkpoints.OriginName)
-		must(t, w.store.Delete(t.Context(), third+"/"+checkpoints.OriginName))
-		var said strings.Builder
-		c, err := backends.Opener{Relayed: w.store}.VerifyCheckpoint(t.Context(), storeURL, &said)
-		must(t, err)
-		if path.Base(c.URL) != second || !strings.Contains(said.String(), first) || !strings.Contains(said.String(), third+" is newer") {
-			t.Errorf("the store stands for %s, with the warnings %q", c.URL, &said)
+		expectWarning := func(warning string) {
+			var said strings.Builder
+			c, err := backends.Opener{Relayed: w.store}.VerifyCheckpoint(t.Context(), storeURL, &said)
+			must(t, err)
+			if path.Base(c.URL) != second || !strings.Contains(said.String(), warning) {
+				t.Errorf("the store stands for %s, with the warnings %q", c.URL, &said)
+			}
 		}
+		w.Damage(first, checkpoints.OriginName)
+		expectWarning(first)
+
+		must(t, checkpoints.Delete(t.Context(), w.store, first))
+		third := w.trainLabels(runmodel.Command{Name: "c"}, 2)
+		must(t, w.store.Delete(t.Context(), third+"/"+checkpoints.OriginName))
+		expectWarning(third + " is newer")
 	})
 }
 
@@ -199,4 +205,15 @@ func TestExportedFileIsNoRun(t *testing.T) {
 	must(t, os.WriteFile(file, nil, 0o600))
 	checkName(t, backends.Opener{}, file, "checkpoint import")
 	checkName(t, backends.Opener{}, filepath.Dir(file), "checkpoint import")
+}
+
+// TestDamagedOriginAfterAReturn: the third run shares the first one's old checkpoint.
+func TestDamagedOriginAfterAReturn(t *testing.T) {
+	testWorld(t, func(t *testing.T, w *world) {
+		w.trainLabels(runmodel.Command{Name: "a"}, 0)
+		w.trainLabels(runmodel.Command{Name: "b"}, 1)
+		third := w.trainLabels(runmodel.Command{Name: "c"}, 0)
+		w.Damage(third, checkpoints.OriginName)
+		checkName(t, backends.Opener{Relayed: w.store}, storeURL, "its run is unknown")
+	})
 }

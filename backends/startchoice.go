@@ -92,19 +92,18 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 }
 
 // avoidOwnResult keeps a repeated fine-tuning from training on top of its own result. A program's
-// data may have changed unseen, so a program only gets a warning.
+// data may have changed unseen, so in a new directory a program only gets a warning.
 func (o Opener) avoidOwnResult(ctx context.Context, w *job.What, s *survey) {
 	c := s.findOwnResult(*w)
 	if c == nil {
 		return
 	}
 	warning := fmt.Sprintf("--start-from %s now stands for this job's own result, %s", s.StartName, path.Base(c.url))
-	switch {
-	case !w.HasProgram():
+	if !w.HasProgram() || c.ofAttempt {
 		w.Start.From = c.what.Start.From
 		s.started = o.surveySource(ctx, w.Start.From, s)
 		s.warnings = append(s.warnings, fmt.Sprintf("%s, so the job keeps its recorded source, %s; to train on top of the result, pass --from-scratch in a new --dir or under a new --key", warning, w.Start.From))
-	case !c.ofAttempt:
+	} else {
 		s.warnings = append(s.warnings, fmt.Sprintf("%s, and a new run trains on top of it; to repeat the earlier run instead, pass --start-from %s", warning, c.what.Start.From))
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
@@ -120,4 +121,20 @@ func joinFiles(files [][]event) []Series {
 	}
 	slices.SortFunc(list, func(a, b Series) int { return cmp.Compare(a.Name, b.Name) })
 	return list
+}
+
+// FindLast returns the run that has stored curves last, and the step that they reach. The run is 0
+// if the file does not record it, or cannot be read.
+func FindLast(ctx context.Context, store checkpoints.Store) (run int, step ringleader.Step) {
+	objects, _ := store.List(ctx, Dir+"/")
+	for _, o := range slices.Backward(objects) {
+		if _, last, isOwn := parseName(o.Name); isOwn {
+			file, _ := checkpoints.ReadObject(ctx, store, o.Name, maxFile)
+			if events, _ := decodeFile(file); len(events) > 0 {
+				return events[0].run, last
+			}
+			break
+		}
+	}
+	return 0, 0
 }

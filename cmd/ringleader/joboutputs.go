@@ -68,8 +68,11 @@ warning names the files that a different run has written.`, outputs.MaxFiles, pr
 			}
 			if run.job == nil && len(files) > 0 {
 				// The outputs do not need the curves.
-				all, _ := runs.ReadRunCurves(ctx, run.opener, run.url, number)
-				noteUnevaluated(cmd.ErrOrStderr(), args[0], all)
+				if all, err := runs.ReadRunCurves(ctx, run.opener, run.url, number); err == nil {
+					noteUnevaluated(cmd.ErrOrStderr(), args[0], all)
+				} else {
+					printNotes(cmd.ErrOrStderr(), []string{printable.Escape("cannot tell whether the last step was evaluated: " + err.Error())})
+				}
 			}
 			if files, err = selectOutputs(files, only); err != nil {
 				return exitcode.With(exitcode.Input, err)

@@ -133,6 +133,8 @@ func ListOfRun[I ~object.Info](ctx context.Context, store object.Lister[I], run 
 			files[i].Warning = fmt.Sprintf("written by a different run (run %d, not run %d)", m.Run, run)
 		case m.Run != run:
 			files[i].Warning = fmt.Sprintf("possibly written by a different run (run %d, not run %d)", m.Run, run)
+		case f.Size < m.Size:
+			files[i].Warning = fmt.Sprintf("shorter than the %d bytes that the run has recorded", m.Size)
 		}
 	}
 	return files, nil

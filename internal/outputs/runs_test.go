@@ -60,3 +60,13 @@ func TestDamagedMarks(t *testing.T) {
 		t.Errorf("%+v; expected a warning for a only", files)
 	}
 }
+
+func TestTruncatedOutput(t *testing.T) {
+	store := mem.New()
+	noError(t, storeAsRun(t, store, 1, "a"))
+	store.Set(nameObject("a"), nil)
+	files, err := ListOfRun(t.Context(), store, 1)
+	if err != nil || !strings.Contains(files[0].Warning, "shorter") {
+		t.Errorf("%+v, %v; expected a warning", files, err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/curves"
 )
 
 // Only a checkpoint's origin says which run has written it. This file keeps a missing or unreadable
@@ -39,7 +40,7 @@ func (n *Named) checkUnassigned(ctx context.Context, q Request, isRecorded bool)
 			if q.Warn != nil && chosen.Origin != nil && n.isNewer(ctx, c, chosen) {
 				warnf(q.Warn, "%s is newer than %s, but its run is unknown: it has no %s", c.Dir, chosen.Dir, checkpoints.OriginName)
 			}
-		case !n.isNewer(ctx, c, chosen):
+		case !n.isNewer(ctx, c, chosen) && !n.mayEndLaterRun(ctx, c):
 			warnf(q.Warn, "the run of %s is unknown: %v", c.Dir, c.Problem)
 		case maySkip:
 			warnf(q.Warn, "%s is newer than %s, but its run is unknown: %v", c.Dir, chosen.Dir, c.Problem)
@@ -66,6 +67,14 @@ func (n *Named) isNewer(ctx context.Context, c, chosen Checkpoint) bool {
 		return CompareWritten(c, chosen) > 0
 	}
 	return this.After(that)
+}
+
+// mayEndLaterRun reports whether a later run has trained to the step of c, and has no other
+// checkpoint there. If that run has repeated an earlier one, only its curves still show it.
+func (n *Named) mayEndLaterRun(ctx context.Context, c Checkpoint) bool {
+	number, step := curves.FindLast(ctx, n.Store)
+	later := n.catalog.FindNumber(number)
+	return n.IsStore && number > n.Number && step == c.Step && (later == nil || later.Newest().Step < step)
 }
 
 // readTime returns the time in a checkpoint's manifest, which is zero if it cannot be read.
