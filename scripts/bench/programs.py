@@ -180,9 +180,7 @@ def main() -> None:
     if not options.only and not options.gpus:
         torch = importlib.metadata.version("torch")
         measured = f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {torch}."
-        page.write(
-            ROOT / "docs/internals/benchmarks.md", "race", "\n".join([measured, "", *rows])
-        )
+        page.write(ROOT / "docs/internals/benchmarks.md", "race", "\n".join([measured, "", *rows]))
 
 
 if __name__ == "__main__":
