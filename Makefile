@@ -193,9 +193,12 @@ BINARIES := ./e2e ./e2e/releases
 test-race: deps ## the part of test-all that has all other packages, with the race detector
 	@$(all-tools) && $(GOTEST) $(RACE) -count=1 -timeout 40m $$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES))")
 
+# These two tests take minutes with the race detector. test runs them without it, and test-race with it.
+SLOW_WITH_RACE := ^TestNoCoordinatorDecidesExpiryAlone$$|^TestStops$$
+
 .PHONY: test-race-core
 test-race-core: deps ## run the quick tests of the coordinator, the worker and the ring with the race detector
-	$(GOTEST) $(RACE) -short -count=1 -timeout 30m ./coordinator ./coordinator/client ./worker/... ./allreduce/... ./e2e/fates
+	$(GOTEST) $(RACE) -short -skip='$(SLOW_WITH_RACE)' -count=1 -timeout 30m ./coordinator ./coordinator/client ./worker/... ./allreduce/... ./e2e/fates
 
 .PHONY: test-promises
 test-promises: build ## run the slow tests that .ci/promises lists: one or more for each promise of the project
