@@ -152,7 +152,7 @@ func (w *world) Resolve(name string) (result runmodel.Result) {
 	return result
 }
 
-// locate returns the URL of a directory, or else that of the store.
+// locate returns a directory's path. For any other name, it returns the store's URL.
 func (w *world) locate(name string) string {
 	if name == runmodel.StoreName || runmodel.IsKey(name) {
 		return storeURL

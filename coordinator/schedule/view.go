@@ -128,7 +128,7 @@ type Worker struct {
 	OtherVersion  bool   // than the leader's
 	ChoosesStart  bool   // it can look for an earlier attempt in a job's store
 	Knows09       bool   // it reads the jobs of version 0.9
-	Knows011      bool   // it reads those of version 0.11
+	Knows011      bool   // it understands the job settings that version 0.11 added
 	KnowsGRPCRing bool   // it can send all gradients in gRPC streams
 	Accepted      string // the last job for which the worker has prepared without an error
 

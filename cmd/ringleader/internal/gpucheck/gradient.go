@@ -155,7 +155,7 @@ func compareGradients(got, reference gradient, precision string) (string, error)
 	return fmt.Sprintf("relative to the CPU, the loss differs by %.1e, and each tensor's gradient by at most %.1e", lossError, largest), nil
 }
 
-// measureDistance returns the norm of the difference between two vectors, and that of the second.
+// measureDistance returns the distance between two vectors, and the second vector's norm.
 func measureDistance(got, reference []float32) (distance, norm float64) {
 	for i, x := range reference {
 		distance = math.Hypot(distance, float64(got[i])-float64(x))
