@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,4 +39,28 @@ func TestSlowLink(t *testing.T) {
 			t.Errorf("%s: the verdict changes in the periods %v, want %v", c.name, got, c.want)
 		}
 	}
+}
+
+// TestSlowLinkIsNamed: the job's history names both ends of a slow link and its rate, once.
+func TestSlowLinkIsNamed(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		sender := c.startWorker("a")
+		c.startWorker("b")
+		c.waitFor("both are attached", func() bool { return countAttached(c) == 2 })
+		j := c.submitJob("", newSpec(t, workerRange(2, 2)))
+		a := sender.waitForAssign()
+		for period, busyMs := range []int64{300, 2500, 2500, 2500, 2500, 2500, 2500} {
+			sender.reportProgress(a, int64(period+1))
+			sender.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_LinkLoad{LinkLoad: &rpcpb.LinkLoad{
+				JobId: a.JobId, Generation: a.Generation, To: "b", Bytes: 30e6, BusyMs: busyMs, PeriodMs: 3000,
+			}}})
+			<-time.After(3 * time.Second)
+		}
+		events := fmt.Sprint(c.getJob(j.Id).Events)
+		for _, part := range []string{"the link from worker a on ", " to worker b on ", "96.0 Mbit/s, usually 800"} {
+			if strings.Count(events, part) != 1 {
+				t.Errorf("expected %q once in the history:\n%s", part, events)
+			}
+		}
+	})
 }
