@@ -51,4 +51,7 @@ if sys.version_info < OLDEST_PYTHON:
     refuse_python()
 sys.path_hooks.insert(0, ArchiveImporter)
 MAIN = "server.driver" if sys.argv[1] == "drive" else "server.processes"
-importlib.import_module(f"ringleader_lane.{MAIN}").main()
+garbage = importlib.import_module("ringleader_lane.core.garbage")
+with garbage.pause_collection():  # the driver imports PyTorch
+    server = importlib.import_module(f"ringleader_lane.{MAIN}")
+server.main()

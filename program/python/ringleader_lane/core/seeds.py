@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import builtins
-import gc
 import os
 import random
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import Any
+
+from .garbage import pause_collection
 
 
 def seed_numpy(numpy: Any, seed: int) -> None:
@@ -29,10 +30,13 @@ LARGE_LIBRARIES = {
     "datasets",
     "jax",
     "lightning",
+    "peft",
     "pytorch_lightning",
+    "sentence_transformers",
     "torch",
     "torchvision",
     "transformers",
+    "trl",
 }
 LIBRARIES = {"numpy": seed_numpy, "torch": seed_torch}
 
@@ -89,14 +93,9 @@ def seed_imports(seed: int, on_torch: Callable[[], None] = lambda: None) -> Iter
     def import_and_seed(name: str, *args: Any, **keywords: Any) -> Any:
         missing = [library for library in unseeded if library not in sys.modules]
         is_large = name.partition(".")[0] in LARGE_LIBRARIES
-        pauses = is_large and name not in sys.modules and gc.isenabled()
-        try:
-            if pauses:
-                gc.disable()
+        # A library that is already imported may load its parts only now.
+        with pause_collection() if is_large else nullcontext():
             module = plain_import(name, *args, **keywords)
-        finally:
-            if pauses:
-                gc.enable()
         for library in missing:
             if library in unseeded and library in sys.modules:
                 unseeded.remove(library)

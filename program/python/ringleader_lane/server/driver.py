@@ -22,6 +22,7 @@ from torch.optim.optimizer import register_optimizer_step_pre_hook
 
 from ..core.errors import Code, Refused
 from ..core.functions import Functions
+from ..core.garbage import promote_objects
 from ..core.libraries import blame_versions, refuse_sharding
 from ..runtime.program import run_file
 from ..scripts.alone import offer_group
@@ -103,6 +104,7 @@ class Driver:
         self.before_call.enter_context(register_optimizer_step_pre_hook(self.refuse_loop))
         self.before_call.enter_context(defer_gpu())
         self.before_call.callback(gc.set_threshold, *gc.get_threshold())
+        self.before_call.callback(promote_objects)
         gc.set_threshold(STARTING_THRESHOLD)
         try:
             run()
