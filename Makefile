@@ -140,7 +140,7 @@ test-draws: deps ## compare the sums of drawn programs with plain autograd, on t
 .PHONY: test-versions
 test-versions: deps ## test programs with the oldest and the newest Python, PyTorch, NumPy, Lightning and transformers; downloads two environments once
 	@for end in oldest newest; do python=$$(PACKAGES=scripts/program-packages-$$end.txt scripts/program-python.sh) && \
-		$$python -m pytest -q $(DIFFERENTIAL) program/python/tests/test_preflight.py program/python/tests/test_step.py program/python/tests/test_batches.py && \
+		$$python -m pytest -q $(DIFFERENTIAL) $(addprefix program/python/tests/test_,preflight.py step.py batches.py diversion.py) && \
 		RINGLEADER_TORCH=$$python go test -vet=off -count=1 ./program -run 'TestTorchRecipes/^base$$' && \
 		python=$$(scripts/trainer-python.sh $$end) && $$python -m pytest -q $(TRAINERS) && \
 		LIGHTNING=pytorch_lightning $$python -m pytest -q program/python/tests/test_lightning.py || exit 1; done

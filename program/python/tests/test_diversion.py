@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import bz2
+import glob
 import multiprocessing
 import os
 import random
 import shutil
+import tarfile
+import tempfile
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
@@ -84,6 +88,34 @@ def test_random_operations(tmp_path: Path, seed: int) -> None:
     root = create_files(tmp_path / "diverted")
     before = stamp_files(root)
     assert call_in_fork(run_operations, root, seed, tmp_path) == expected
+    assert stamp_files(root) == before
+
+
+def use_standard_library(root: Path, copies: Path | None) -> list[object]:
+    """Saves and rotates files through modules that were imported before the diversion."""
+    if copies:
+        divert_writes(str(copies), [], [])
+    os.chdir(root)
+    Path("new").mkdir()
+    Path("new/a").write_text("new")
+    Path("old/a").unlink()
+    with bz2.open("a", "wt") as packed:
+        packed.write("packed")
+    with tarfile.open("b", "w") as archive:
+        archive.add("new")
+    with tarfile.open("b") as archive:
+        archived = archive.getnames()
+    with tempfile.NamedTemporaryFile(dir="old"), tempfile.TemporaryDirectory(dir="old"):
+        entries = len(list(Path("old").iterdir()))
+    found = [sorted(Path().glob(pattern)) for pattern in ("**/*", "*/a", "new/a")]
+    return [Path("a").read_bytes(), archived, entries, found, sorted(glob.glob("*/*"))]
+
+
+def test_standard_library(tmp_path: Path) -> None:
+    expected = call_in_fork(use_standard_library, create_files(tmp_path / "real"), None)
+    root = create_files(tmp_path / "diverted")
+    before = stamp_files(root)
+    assert call_in_fork(use_standard_library, root, tmp_path) == expected
     assert stamp_files(root) == before
 
 

@@ -20,6 +20,7 @@ from types import ModuleType
 from typing import Any
 
 from ..core.patching import AfterImport, Patches, replace_attributes
+from .aliases import patch_aliases
 from .overlay import Overlay, Place
 
 PATCHES = contextlib.ExitStack()  # never closed: the patches last as long as the process
@@ -30,15 +31,28 @@ Path = str | bytes | os.PathLike[str]
 Arguments = dict[str, Any]  # of one call, by name
 Rule = Callable[[Path, Arguments], Path]  # returns the path that a call uses instead
 
+IMITATIONS: dict[int, object] = {}  # by the id of the plain function
+
 
 def is_path(value: object) -> bool:
     """Is false for descriptors and open files."""
     return isinstance(value, (str, bytes, os.PathLike)) and bool(os.fspath(value))
 
 
+class Builtin:
+    """Like a builtin function, it never becomes a bound method. A partial does from 3.14 on."""
+
+    def __init__(self, function: Function) -> None:
+        self.function = function
+
+    def __call__(self, /, *arguments: object, **options: object) -> object:
+        return self.function(*arguments, **options)
+
+
 def imitate(plain: Function, patch: Function) -> Function:
-    """Like a builtin, the result never becomes a bound method."""
-    wrapper = functools.update_wrapper(functools.partial(patch), plain, updated=())
+    """Returns a patch that can stand wherever the plain function does."""
+    wrapper = functools.update_wrapper(Builtin(patch), plain, updated=())
+    IMITATIONS[id(plain)] = wrapper
     for functions in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):
         if plain in functions:
             functions.add(wrapper)
@@ -199,7 +213,9 @@ class Diversion(threading.local):
                     if os.path.isdir(place.find_current()):
                         self.overlay.remove_tree(place)
                         return
-            plain(path, *arguments, dir_fd=dir_fd, **options)
+            if dir_fd is not None:  # Python 3.10 lacks this parameter
+                options["dir_fd"] = dir_fd
+            plain(path, *arguments, **options)
 
         return functools.update_wrapper(functools.partial(rmtree), plain)
 
@@ -253,6 +269,7 @@ class Diversion(threading.local):
         }
         PATCHES.enter_context(replace_attributes(os, **replacements))
         PATCHES.enter_context(replace_attributes(shutil, rmtree=self.wrap_rmtree(shutil.rmtree)))
+        patch_aliases(IMITATIONS)
 
     def patch_safetensors(self, module: object) -> None:
         self.divert_paths(module, "serialize_file", tensor_dict=None, filename=self.for_replacing)
@@ -271,7 +288,6 @@ class Diversion(threading.local):
             "tokenizers": self.patch_tokenizers,
             "pyarrow": lambda m: divert(m, "memory_map", path=self.for_mode, mode=None),
             "sqlite3.dbapi2": lambda m: divert(m, "connect", database=self.for_database),
-            "bz2": lambda m: divert(m, "_builtin_open", file=self.for_mode, mode=None),
         }
         for name in patches.keys() & sys.modules.keys():
             patches[name](sys.modules[name])
