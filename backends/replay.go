@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/hostprobe"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -22,6 +23,7 @@ type Replayable struct {
 	Origin      *checkpoints.Origin // nil: unknown
 	Checkpoints []checkpoints.Found // only those that the run has written, the highest step first
 	Numerics    string              // the class of the first readable one; empty: unknown
+	HostProbe   string              // of that checkpoint, see training.Model; empty: unknown
 	IsComplete  bool                // it has trained to its end
 }
 
@@ -64,6 +66,7 @@ func (o Opener) readReplayedJob(ctx context.Context, r *Replayable, submitted []
 		o.preferProjectCopy(ctx, c)
 		r.Job = c.Job
 		r.Numerics = c.Manifest.Numerics
+		r.HostProbe = c.Manifest.Libraries[hostprobe.ManifestKey]
 		return nil
 	}
 	if len(submitted) == 0 {

@@ -53,6 +53,28 @@ func TestResumeOnOtherHost(t *testing.T) {
 	}
 }
 
+// TestExplainOnOtherHost checks that a replay names a CPU that computes different data, and so does
+// a job that resumes the state that a replay has saved.
+func TestExplainOnOtherHost(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	job := writeLogarithmJob(t)
+	otherCPU := pythontest.OtherCPU(t, pythontest.NumPy(t))
+	dir, _ := runLocal(t, job, "--workers", "1")
+	saved := filepath.Join(t.TempDir(), "saved")
+	_, _, err := runProgramWith(t, nil, "runs", "explain", dir, "--allow-programs", "--step", "3", "--save", saved)
+	noError(t, err)
+	for _, args := range [][]string{
+		{"runs", "explain", dir, "--allow-programs", "--step", "3"},
+		{"local", job, "--resume", saved, "--dir", t.TempDir()},
+	} {
+		_, said, err := runProgramWith(t, otherCPU, args...)
+		if err == nil || !strings.Contains(said, "The CPU is the likely cause") {
+			t.Errorf("%q: %v\n%s", args, err, said)
+		}
+	}
+}
+
 // TestPortableOnEmulatedCPUs runs the program's Python under qemu. A Nehalem has no AVX2, so it
 // trains with its own arithmetic.
 func TestPortableOnEmulatedCPUs(t *testing.T) {

@@ -38,6 +38,8 @@ type Session struct {
 	// Only a replay sets the fields below.
 	// isFork says that from is the source of a fork, even if it has the same job digest.
 	isFork bool
+	// hostProbe describes the arithmetic of the CPU that has trained the run; empty: unknown.
+	hostProbe string
 	// useStore is UseStore of training.Host.
 	useStore func(context.Context, func(context.Context, checkpoints.Store) error) error
 }
@@ -95,7 +97,11 @@ func (s *Session) withTrainer(ctx context.Context, spec job.Spec, debug program.
 		Environment: s.Opener.Environment, Debug: &debug,
 	}
 	t := &trainer{class: dev.Class()}
-	if t.source, err = o.Open(ctx, spec, training.Host{OpenStore: s.Opener.OpenStore, UseStore: s.useStore, Log: log, Secrets: secrets, Note: s.note}); err != nil {
+	host := training.Host{
+		OpenStore: s.Opener.OpenStore, UseStore: s.useStore, Log: log, Secrets: secrets, Note: s.note,
+		HostProbe: s.hostProbe,
+	}
+	if t.source, err = o.Open(ctx, spec, host); err != nil {
 		return err
 	}
 	defer t.source.Close()

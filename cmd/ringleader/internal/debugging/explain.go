@@ -62,6 +62,7 @@ func (s *Session) Explain(ctx context.Context, q Question) (*Explanation, error)
 	x.ReplayedSteps = int(x.Step - x.FromStep)
 	fmt.Fprintf(s.Notes, "replaying %s from %s\n", countOf(x.ReplayedSteps, "step"), start)
 
+	s.hostProbe = q.Run.HostProbe
 	s.useStore = func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
 		return do(ctx, unchangedStore{q.Run.Store})
 	}

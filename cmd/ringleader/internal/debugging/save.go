@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/hostprobe"
 	"github.com/ringleader-dev/ringleader/internal/numerics"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
@@ -64,12 +65,16 @@ func (s *Session) saveState(ctx context.Context, t *trainer, q Question, st *che
 	if err != nil {
 		return "", err
 	}
-	dir, err := checkpoints.Write(ctx, store, "", st, spec, checkpoints.Manifest{
+	manifest := checkpoints.Manifest{
 		Numerics: cmp.Or(q.Run.Numerics, numerics.OfJob(t.class, true)),
 		Inputs:   t.source.Model().Inputs,
 		Gathered: w.Gathers(),
 		Volatile: checkpoints.Volatile{Program: q.Version, Time: time.Now().UTC()},
-	})
+	}
+	if q.Run.HostProbe != "" {
+		manifest.Libraries = map[string]string{hostprobe.ManifestKey: q.Run.HostProbe}
+	}
+	dir, err := checkpoints.Write(ctx, store, "", st, spec, manifest)
 	if err != nil {
 		return "", err
 	}
