@@ -3,6 +3,7 @@ package releases
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -71,4 +72,19 @@ func TestSourcesOfKeys(t *testing.T) {
 	stopWorker()
 	s.runCommand(base + "empty --from-scratch")
 	s.checkOutput("job submit job.yaml --start-from empty", "has no checkpoint on record")
+}
+
+// TestOwnSourceInAnotherSpelling repeats a fine-tuning whose source has become its own result.
+func TestOwnSourceInAnotherSpelling(t *testing.T) {
+	s := newLabelledSite(t)
+	const local = "local job.yaml --set what.optimizer.lr=0.01 --set how.store=shared"
+	s.runCommand(local + " --dir base")
+	s.runCommand(local + " --dir tuned --start-from ./shared")
+	tuned := s.runCommand("checkpoint digest tuned")
+	noError(t, os.Symlink("shared", filepath.Join(s.dir, "link")))
+	for _, source := range []string{"./shared/", "file://" + s.dir + "/shared", "./link"} {
+		s.runCommand(local + " --dir tuned --start-from " + source)
+		s.checkDigest("tuned", tuned)
+		s.checkDigest("shared", tuned)
+	}
 }
