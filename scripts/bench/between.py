@@ -70,10 +70,21 @@ def format_speeds(title: str, peer: str, theirs: float, ours: list[float]) -> li
 def measure_steps(sides: list[Side], _: int) -> Iterator[list[str]]:
     config = {"backward": 0.25, "first_is_last": False}
     with machines.make(2, Limits(1000)) as names:
-        ddp = min(wire.time_step(None, names, 2, config, n)[0] for n in wire.GLOO_FLOWS)
-        for shards, title in (2, "one shard per worker"), (8, "the default of 8 shards"):
-            ours = [wire.time_step(b, names, shards, config, reduction=r)[0] for b, r in sides]
-            yield format_speeds(f"step, 1 Gbit/s, {title}", "DDP", ddp, ours)
+
+        def time_ddp(micro_batches: int) -> float:
+            split = config | {"micro_batches": micro_batches}
+            return min(wire.time_step(None, names, 2, split, n)[0] for n in wire.GLOO_FLOWS)
+
+        def time_ours(shards: int) -> list[float]:
+            return [wire.time_step(b, names, shards, config, reduction=r)[0] for b, r in sides]
+
+        ddp = time_ddp(1)
+        yield format_speeds("step, 1 Gbit/s, one shard per worker", "DDP", ddp, time_ours(2))
+        default = time_ours(8)
+        yield format_speeds("step, 1 Gbit/s, the default of 8 shards", "DDP", ddp, default)
+        yield format_speeds(
+            "the same step", "DDP with the same micro-batches", time_ddp(4), default
+        )
 
 
 def measure_sum(case: Sum, sides: list[Side], laps: int) -> list[str]:

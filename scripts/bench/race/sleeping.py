@@ -67,7 +67,11 @@ if __name__ == "__main__":
     optimizer = torch.optim.AdamW(network.parameters(), 1e-5, fused=True)
     for step, batch in enumerate(dataset(config).split(BATCH)[rank::size][:steps]):
         optimizer.zero_grad()
-        loss(network, batch, step).backward()
+        *earlier, last = batch.chunk(config.get("micro_batches", 1))
+        with network.no_sync():
+            for micro_batch in earlier:
+                loss(network, micro_batch, step).backward()
+        loss(network, last, step).backward()
         nn.utils.clip_grad_norm_(network.parameters(), 1, foreach=True)
         optimizer.step()
     torch.distributed.destroy_process_group()
