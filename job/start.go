@@ -13,7 +13,7 @@ type Start struct {
 }
 
 // StartRate multiplies the default learning rate of a job that starts from a checkpoint.
-// docs/internals/quality.md compares it with other rates.
+// docs/internals/quality.md says how it was chosen.
 const StartRate = .25
 
 // DrawSeed returns the seed for the order of the examples. A job that starts from a checkpoint
