@@ -2,6 +2,7 @@ package backends_test
 
 import (
 	"flag"
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 var (
 	sequences     = flag.Uint64("sequences", 1000, "number of sequences that TestRulesOfRuns draws")
 	firstSequence = flag.Uint64("first-sequence", 0, "seed of the first sequence")
+	finales       = flag.String("finales", "", "try only the sequences whose finale matches this regular expression")
 	untilRule     = flag.Int("until-rule", 0, "stop at the first violation of the rule with this number")
 )
 
@@ -30,9 +32,13 @@ func TestRulesOfRuns(t *testing.T) {
 			}
 			return kind, v
 		}
+		selected := regexp.MustCompile(*finales)
 		failed := map[string]int{}
 		for seed := *firstSequence; seed < *firstSequence+*sequences; seed++ {
 			s := runmodel.Draw(seed, runmodel.Release08)
+			if !selected.MatchString(string(s.Finale)) {
+				continue
+			}
 			kind, v := check(s)
 			if v == nil {
 				continue
@@ -61,7 +67,7 @@ func TestRulesOfRuns(t *testing.T) {
 func TestRareSequences(t *testing.T) {
 	shared := newFixtures(t)
 	faketime.Test(t, func(t *testing.T) {
-		for _, seed := range []uint64{5338, 6194} {
+		for _, seed := range []uint64{5338, 6194, 86958} {
 			s := runmodel.Draw(seed, runmodel.Release08)
 			if v := runmodel.Check(newWorld(t, shared, s.Kind), s); v != nil {
 				t.Errorf("seed %d: %v\n%v", seed, v, s)

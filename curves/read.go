@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -123,18 +124,19 @@ func joinFiles(files [][]event) []Series {
 	return list
 }
 
-// FindLast returns the run that has stored curves last, and the step that they reach. The run is 0
-// if the file does not record it, or cannot be read.
-func FindLast(ctx context.Context, store checkpoints.Store) (run int, step ringleader.Step) {
-	objects, _ := store.List(ctx, Dir+"/")
-	for _, o := range slices.Backward(objects) {
-		if _, last, isOwn := parseName(o.Name); isOwn {
-			file, _ := checkpoints.ReadObject(ctx, store, o.Name, maxFile)
-			if events, _ := decodeFile(file); len(events) > 0 {
-				return events[0].run, last
+// ListRunsAt yields the run of each file of curves that ends at a step, the newest file first. It
+// skips files that cannot be read. The run is 0 if a file does not record it.
+func ListRunsAt(ctx context.Context, store checkpoints.Store, step ringleader.Step) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		objects, _ := store.List(ctx, Dir+"/")
+		for _, o := range slices.Backward(objects) {
+			if _, last, isOwn := parseName(o.Name); !isOwn || last != step {
+				continue
 			}
-			break
+			file, _ := checkpoints.ReadObject(ctx, store, o.Name, maxFile)
+			if events, _ := decodeFile(file); len(events) > 0 && !yield(events[0].run) {
+				return
+			}
 		}
 	}
-	return 0, 0
 }

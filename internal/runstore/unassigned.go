@@ -69,12 +69,23 @@ func (n *Named) isNewer(ctx context.Context, c, chosen Checkpoint) bool {
 	return this.After(that)
 }
 
-// mayEndLaterRun reports whether a later run has trained to the step of c, and has no other
-// checkpoint there. If that run has repeated an earlier one, only its curves still show it.
+// mayEndLaterRun reports whether any later run has trained to the step of c, and has no other
+// checkpoint there. If runs share checkpoints, the times of the files do not show their order, but
+// their curves still do.
 func (n *Named) mayEndLaterRun(ctx context.Context, c Checkpoint) bool {
-	number, step := curves.FindLast(ctx, n.Store)
-	later := n.catalog.FindNumber(number)
-	return n.IsStore && number > n.Number && step == c.Step && (later == nil || later.Newest().Step < step)
+	if !n.IsStore {
+		return false
+	}
+	for number := range curves.ListRunsAt(ctx, n.Store, c.Step) {
+		if number < n.Number {
+			break // a store may have hundreds of earlier runs
+		}
+		later := n.catalog.FindNumber(number)
+		if number > n.Number && (later == nil || later.Newest().Step < c.Step) {
+			return true
+		}
+	}
+	return false
 }
 
 // readTime returns the time in a checkpoint's manifest, which is zero if it cannot be read.
