@@ -84,6 +84,9 @@ OF_TRANSFORMERS = (
     Patched("transformers.training_args", "TrainingArguments", "process_index parallel_mode"),
     Patched("accelerate.accelerator", "Accelerator", "_models process_index local_process_index"),
     Patched("accelerate.accelerator", "Accelerator", "backward free_memory prepare_data_loader"),
+    Patched(
+        "transformers.generation", "GenerationConfig", "_get_default_generation_params", "5.17"
+    ),
     Patched("accelerate.state", "PartialState", "num_processes"),
     Patched("trl.trainer.grpo_trainer", "GRPOTrainer", "_buffered_inputs", is_lazy=True),
     Patched("trl.trainer.rloo_trainer", "RLOOTrainer", "_buffered_inputs", is_lazy=True),

@@ -172,10 +172,13 @@ def find_calling_line(depth: int = 1) -> SourceLine:
     return SourceLine(origin, frame.f_lineno)
 
 
-def find_site() -> Site:
-    """Leaves out the frames of Python, Ringleader and CARRIERS, which differ between processes."""
+def list_callers() -> tuple[list[SourceLine], int]:
+    """Returns the calling lines, and how many lie below the outermost frame of Ringleader.
+
+    It leaves out the frames of Python, Ringleader and CARRIERS, which differ between processes.
+    """
     lines: list[SourceLine] = []
-    count = 0  # of the lines below the outermost frame of Ringleader
+    count = 0
     for frame, number in traceback.walk_stack(sys._getframe(1)):
         package = str(frame.f_globals.get("__name__")).partition(".")[0]
         origin = Origin(package, frame.f_code.co_filename)
@@ -183,6 +186,11 @@ def find_site() -> Site:
             count = len(lines)
         elif package not in CARRIERS and not is_platform_file(origin.path):
             lines.append(SourceLine(origin, number))
+    return lines, count
+
+
+def find_site() -> Site:
+    lines, count = list_callers()
     text = " ".join(line.describe() for line in lines[:count])
     stack = hashlib.sha256(text.encode(errors="replace")).hexdigest()[:16]
     return Site(lines[0] if lines else SourceLine(Origin(PACKAGE, ""), 0), stack)

@@ -12,7 +12,7 @@ import linecache
 from collections.abc import Iterator
 
 from ..core.errors import MODULE
-from .ownership import SourceLine
+from .ownership import SourceLine, list_callers
 
 # Functions that show or record something. A call counts only if its result is discarded.
 SHOWING = (
@@ -43,6 +43,28 @@ def is_only_shown(line: SourceLine, name: str) -> bool:
         return bool(reads) and all(source.is_shown(read, frozenset()) for read in reads)
     except (SyntaxError, ValueError, RecursionError):
         return False
+
+
+def may_catch_error() -> bool:
+    """Tells whether any caller outside of the libraries is prepared for an exception."""
+    lines, count = list_callers()
+    return any(is_guarded(line) for line in lines[:count] if not line.origin.is_library())
+
+
+@functools.cache
+def is_guarded(line: SourceLine) -> bool:
+    """Tells whether a line may lie within try and except, or within contextlib.suppress."""
+    try:
+        tree = parse_file(line.origin.path, False).tree
+    except (SyntaxError, ValueError, RecursionError):
+        return True
+    blocks = [node.body for node in ast.walk(tree) if isinstance(node, ast.Try) and node.handlers]
+    blocks += [
+        node.body
+        for node in ast.walk(tree)
+        if isinstance(node, ast.With) and any("suppress" in ast.unparse(x) for x in node.items)
+    ]
+    return any(block[0].lineno <= line.number <= (block[-1].end_lineno or 0) for block in blocks)
 
 
 @functools.cache

@@ -5,6 +5,7 @@ Each process of a job is alone for its library. A script may derive a learning r
 
 from __future__ import annotations
 
+import abc
 import contextlib
 import functools
 import inspect
@@ -18,6 +19,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from ..core.libraries import LIGHTNING
 from ..core.messages import SiteNote
 from ..core.patching import rebind_functions, replace_attributes
+from ..core.versions import read_minor
 from .ownership import (
     RELAYS,
     SUPPLIERS,
@@ -27,7 +29,7 @@ from .ownership import (
     find_site,
     is_installed,
 )
-from .shown import is_only_shown
+from .shown import is_only_shown, may_catch_error
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -63,6 +65,11 @@ SINGLE = (
         for package, name in itertools.product(LIGHTNING, OF_STRATEGY)
     ),
 )
+# Modules of Lightning, and their classes of which DDP's strategy is an instance, unlike a job's.
+PARALLEL = ("strategies.parallel", "ParallelStrategy"), ("strategies.ddp", "DDPStrategy")
+# Functions of torch.distributed that need a group, but no values from its other processes.
+C10D = "torch.distributed.distributed_c10d"
+GROUPLESS = ("barrier", "get_rank", "get_world_size")
 VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
 RANK_VARIABLES = ("RANK", "LOCAL_RANK")
 # Accelerate's collectives, which the methods of an Accelerator call too.
@@ -140,6 +147,57 @@ def record_read(line: SourceLine, name: str, what: str) -> None:
 
 
 @functools.cache
+def watch_local_rank(arguments: Any) -> None:
+    """Before version 5, TrainingArguments store the rank in this field."""
+    if read_minor(sys.modules["transformers"].__version__) < [5]:
+        arguments.local_rank = forward_attribute("local_rank")
+        watch_calls(arguments, "local_rank")
+
+
+class WatchedStrategy(abc.ABCMeta):
+    """The metaclass of PARALLEL. A script may divide its batch size only for such a strategy."""
+
+    def __instancecheck__(cls, instance: object) -> bool:
+        is_instance = super().__instancecheck__(instance)
+        is_parallel = any(cls.__name__ == kind for _, kind in PARALLEL)
+        is_strategy = isinstance(type(instance), abc.ABCMeta)  # and not, for example, its name
+        if is_parallel and is_strategy and not is_instance and not find_compile_test()():
+            line = find_calling_line()
+            if not line.origin.is_library():
+                record_read(line, "isinstance", "the class of trainer.strategy")
+        return is_instance
+
+
+@functools.cache
+def answer_without_group(name: str) -> None:
+    """Lets a function of GROUPLESS answer for the first process, where it would end the program.
+
+    Under torchrun the trainer's library forms a group, so scripts call these without asking.
+    """
+    c10d = sys.modules[C10D]
+
+    @functools.wraps(getattr(c10d, name))
+    def call(*arguments: object, **keywords: object) -> object:
+        sites = dict(World.sites)
+        try:
+            return getattr(c10d, name)(*arguments, **keywords)
+        except (ValueError, RuntimeError):
+            line = find_calling_line()
+            if line.origin.is_library() or c10d.is_initialized():
+                raise
+            if World.size < 2 or may_catch_error():
+                World.sites[find_site().stack] = line.origin.describe()
+                raise
+        World.sites = sites
+        if name == "get_rank":
+            record_read(line, name, "")
+            return 0
+        return World.size if name == "get_world_size" else None
+
+    setattr(sys.modules["torch.distributed"], name, call)
+
+
+@functools.cache
 def watch_group(kind: type) -> None:
     """Records who uses the default process group, as is_initialized and each collective do."""
     found = inspect.getattr_static(kind, "default_pg")
@@ -183,6 +241,8 @@ def patch_libraries(_: object = None) -> None:
     for module, (kind, name) in PROPERTIES.items():
         if found := getattr(sys.modules.get(module), "__dict__", {}).get(kind):
             patch_property(found, name)
+            if kind == "TrainingArguments":
+                watch_local_rank(found)
     for (module, kind), name in itertools.product(RANKS, RANK_NAMES):
         found = getattr(sys.modules.get(module), "__dict__", {}).get(kind)
         if isinstance(getattr(found, name, None), property):
@@ -192,13 +252,19 @@ def patch_libraries(_: object = None) -> None:
         found = found if kind else sys.modules.get(module)
         if found and (name in OF_STRATEGY or hasattr(found, name)):
             watch_calls(found, name, f"{kind or module}.{name}")
+    for package, (module, kind) in itertools.product(LIGHTNING, PARALLEL):
+        found = getattr(sys.modules.get(f"{package}.{module}"), kind, None)
+        if type(found) is abc.ABCMeta:
+            found.__class__ = WatchedStrategy
     watch_variables()
     if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
         loader = sys.modules["accelerate.data_loader"].DataLoaderShard
         watch_calls(loader, "__len__", "the length of a Trainer's DataLoader")
         watch_collectives(sys.modules[OPERATIONS])
-    if groups := getattr(sys.modules.get("torch.distributed.distributed_c10d"), "_World", None):
+    if groups := getattr(sys.modules.get(C10D), "_World", None):
         watch_group(groups)
+        for name in GROUPLESS:
+            answer_without_group(name)
 
 
 def hide_world() -> contextlib.AbstractContextManager[None]:

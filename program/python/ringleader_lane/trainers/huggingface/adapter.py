@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import math
+import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -263,6 +264,9 @@ class HuggingFaceAdapter(HuggingFaceBase):
             and self.plan["shards"] > 1
             and not self.batches.is_even()
         )
+        if seq2seq := sys.modules.get("transformers.trainer_seq2seq"):
+            kind = seq2seq.Seq2SeqTrainer
+            self.change(kind, prediction_step=private.settle_generation(kind.prediction_step))
         wrapped: dict[str, Any] = {"log": loop.log, private.EVALUATE: loop.evaluate_in_step}
         wrapped |= {"evaluation_loop": loop.run_batches, "prediction_step": loop.predict_batch}
         self.change(

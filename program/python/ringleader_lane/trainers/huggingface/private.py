@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 import torch
 
@@ -60,7 +62,33 @@ def sum_losses(trainer: Trainer) -> float:
 
 def count_items(trainer: Trainer, batch: object, device: torch.device) -> torch.Tensor | int | None:
     """Returns num_items_in_batch."""
-    return trainer._get_num_items_in_batch([batch], device)
+    count = trainer._get_num_items_in_batch
+    if getattr(count, "__module__", "") != "transformers.trainer":
+        return count([batch], device)
+    # Version 4.57 gathers the count even in one process. The job adds up the shards' counts itself,
+    # so the preflight must not take that call for a different loss.
+    with replace_attributes(trainer.accelerator, gather=lambda own: own):
+        return count([batch], device)
+
+
+def settle_generation(plain: Callable[..., object]) -> Callable[..., object]:
+    """Makes Seq2SeqTrainer.prediction_step fill in the generation's defaults before the first batch.
+
+    Version 5 does so after that batch, which therefore has another limit of its length. The
+    metrics would depend on whether a process has evaluated before.
+    """
+
+    @functools.wraps(plain)
+    def prediction_step(
+        trainer: Any, model: Any, inputs: Any, prediction_loss_only: bool, *rest: Any, **more: Any
+    ) -> object:
+        if trainer.args.predict_with_generate and not prediction_loss_only:
+            config = trainer.model.generation_config
+            if hasattr(config, "_get_default_generation_params"):
+                config.update(**config._get_default_generation_params(), defaults_only=True)
+        return plain(trainer, model, inputs, prediction_loss_only, *rest, **more)
+
+    return prediction_step
 
 
 def count_tokens(trainer: Trainer, batch: dict[str, torch.Tensor]) -> int:

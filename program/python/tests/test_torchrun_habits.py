@@ -1,0 +1,99 @@
+"""Code that was written for torchrun trains as it does there, or causes a warning."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import test_huggingface as hf
+from test_gathering import TWO, write_trainer
+from test_lightning import BASE
+from trainerjobs import Run, list_notes
+
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+KIND = "reads the class of trainer.strategy"
+RANK = "reads its rank in program.py line"
+
+
+@pytest.fixture(autouse=True)
+def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("kind", "statement", "warns"),
+    [
+        ("ParallelStrategy", "self.size = 4", True),
+        ("DDPStrategy", "self.size = 4", True),
+        ("DDPStrategy", "print(stage)", False),
+        ("DeepSpeedStrategy", "self.size = 4", False),
+    ],
+)
+def test_asking_for_a_parallel_strategy_warns(kind: str, statement: str, warns: bool) -> None:
+    rest = f"""
+    def setup(self, stage):
+        if isinstance(self.trainer.strategy, L.strategies.{kind}):
+            {statement}"""
+    assert (KIND in list_notes(BASE + rest, nproc=2, size=8)) == warns
+
+
+def write_setup(statements: str) -> str:
+    """The statements run before the Trainer exists."""
+    return f"""{write_trainer("pass")}
+def build(plain=build):
+    {statements}
+    return plain()"""
+
+
+def test_the_first_process_may_prepare_the_data() -> None:
+    waiting = """
+    if dist.get_rank() != 0:
+        dist.barrier()
+    assert dist.get_world_size() == 2
+    if dist.get_rank() == 0:
+        dist.barrier()"""
+    assert not list_notes(write_setup(waiting), **TWO)
+
+
+def test_a_seed_from_the_groups_rank_warns() -> None:
+    assert RANK in list_notes(write_setup("torch.manual_seed(dist.get_rank())"), **TWO)
+
+
+def test_code_that_handles_a_missing_group_keeps_its_fallback() -> None:
+    trying = """
+    count = lambda: dist.get_world_size()
+    try:
+        size = count()
+    except (ValueError, RuntimeError):
+        size = 1
+    assert size == 1"""
+    assert "asks torch.distributed in program.py" in list_notes(write_setup(trying), **TWO)
+
+
+def test_a_seed_from_local_rank_warns_if_the_library_sets_it() -> None:
+    notes = list_notes(write_trainer("torch.manual_seed(1 + self.args.local_rank)"), **TWO)
+    assert (RANK in notes) == hf.transformers.__version__.startswith("4.")
+
+
+def test_the_librarys_count_of_tokens_causes_no_warning() -> None:
+    assert not list_notes(write_trainer("pass"), **TWO)
+
+
+GENERATING = """
+arguments.update(per_device_train_batch_size=4, eval_strategy="epoch", predict_with_generate=True)
+def trainer(config):
+    sizes = dict(vocab_size=12, d_model=8, d_kv=4, d_ff=8, num_layers=1, num_heads=2)
+    model = T.T5ForConditionalGeneration(T.T5Config(**sizes, decoder_start_token_id=0))
+    model.generation_config.suppress_tokens = [0, 1]  # each text reaches the limit
+    def measure(output):
+        return {"lengths": len(set((output.predictions > 0).sum(1)))}
+    settings = T.Seq2SeqTrainingArguments("out", num_train_epochs=1, **arguments)
+    data = dict(train_dataset=rows[:8], eval_dataset=rows[:7])
+    return T.Seq2SeqTrainer(model, settings, **data, compute_metrics=measure)
+"""
+
+
+def test_the_first_batch_of_a_process_generates_as_much_as_later_ones() -> None:
+    run = Run(hf.BASE + GENERATING, **TWO, epochs=1, shuffle="all")
+    assert run.numbers["eval_lengths"] == 1
