@@ -67,7 +67,7 @@ func TestRulesOfRuns(t *testing.T) {
 func TestRareSequences(t *testing.T) {
 	shared := newFixtures(t)
 	faketime.Test(t, func(t *testing.T) {
-		for _, seed := range []uint64{5338, 6194, 86958} {
+		for _, seed := range []uint64{5338, 6194, 35643, 68233, 86958} {
 			s := runmodel.Draw(seed, runmodel.Release08)
 			if v := runmodel.Check(newWorld(t, shared, s.Kind), s); v != nil {
 				t.Errorf("seed %d: %v\n%v", seed, v, s)

@@ -277,24 +277,35 @@ func (s *situation) findResumed(resumed Resume) *storedCheckpoint {
 	if !s.namesStore || s.Fork || s.FromScratch {
 		return nil
 	}
-	var named, standing, latest *storedCheckpoint
+	// A job without --resume arrives here with the name of the checkpoint from which it continues.
+	requested := s.ResumeName
+	if s.Continues && requested == s.Resume {
+		requested = ""
+	}
+	var named, ofOrigin, ofKey, standing, latest *storedCheckpoint
 	for i := range s.stored {
 		c := &s.stored[i]
 		if path.Base(c.url) != path.Base(resumed.URL) {
 			continue
 		}
-		// On a new cluster, a key may be reused for a job from a different origin.
-		hasOrigin := c.run.Origin == nil || c.run.Origin.Resume == s.ResumeName
-		isContinued := s.Continues && c.ofAttempt && (hasOrigin || c.run.Newest().Step == c.step)
+		hasOrigin := c.run.Origin == nil || c.run.Origin.Resume == requested
+		isContinued := s.Continues && c.ofAttempt && hasOrigin
 		if resumed.run != nil && c.run.Origin.IsSameRun(resumed.run) || isContinued {
 			named = cmp.Or(named, c)
 		}
-		if c.run.Newest().Step == c.step {
-			standing = cmp.Or(standing, c)
-		}
 		latest = cmp.Or(latest, c)
+		if c.run.Newest().Step != c.step {
+			continue
+		}
+		standing = cmp.Or(standing, c)
+		if s.Continues && hasOrigin && c.run.Origin != nil {
+			ofOrigin = cmp.Or(ofOrigin, c)
+		} else if s.Continues && c.ofAttempt {
+			ofKey = cmp.Or(ofKey, c)
+		}
 	}
-	return cmp.Or(named, standing, latest)
+	// A key may be reused for a job from a different origin, so the origin counts before the key.
+	return cmp.Or(named, ofOrigin, ofKey, standing, latest)
 }
 
 // listBestOfResults returns the steps of the best checkpoints of the jobs that have succeeded in
