@@ -20,16 +20,20 @@ import (
 var source embed.FS
 
 // The source with editedHash differs from the source of version 0.9 only in a line that amd64 does
-// not compile, so amd64 keeps the released class. TestReleasedSource proves that.
+// not compile, and in a correction of wrong products that only a oneDNN after 3.2 gets. So amd64
+// keeps the released class. TestReleasedSource checks that nothing else differs.
 const (
-	releasedHash = "e057c8a0"
-	editedHash   = "f017a067"
+	releasedHash    = "e057c8a0"
+	releasedArmHash = "f017a067" // of version 0.10, the first one for arm64
+	editedHash      = "4d64ff37"
 )
 
 func numericsClass() string {
 	hash := hashSource(source)
 	if hash == editedHash && runtime.GOARCH == "amd64" {
 		hash = releasedHash
+	} else if hash == editedHash {
+		hash = releasedArmHash
 	}
 	return fmt.Sprintf("cpu/%s/%s/%s-%s", runtime.GOARCH, productClass(), C.GoString(C.cpu_compiler()), hash)
 }

@@ -5,12 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
 
 // TestReleasedSource restores the source of version 0.9, as its hash confirms, and checks that the
-// compiler sees the same text in both.
+// compiler sees the same text in both, apart from the correction for later versions of oneDNN.
 func TestReleasedSource(t *testing.T) {
 	if got := hashSource(source); got != editedHash {
 		t.Fatalf("the C source has the hash %s, want %s; if the numerics class is meant to change, remove editedHash and this test", got, editedHash)
@@ -18,6 +19,10 @@ func TestReleasedSource(t *testing.T) {
 	released := t.TempDir()
 	if err := os.CopyFS(released, source); err != nil {
 		t.Fatal(err)
+	}
+	removeStrideCorrection(t, released)
+	if got := hashSource(os.DirFS(released)); got != releasedArmHash {
+		t.Fatalf("without the correction, the source has the hash %s; expected %s", got, releasedArmHash)
 	}
 	text, err := source.ReadFile("state.c")
 	if err != nil {
@@ -35,6 +40,19 @@ func TestReleasedSource(t *testing.T) {
 	}
 	if class := numericsClass(); !strings.HasSuffix(class, "-"+releasedHash) {
 		t.Errorf("class %s, want the hash %s", class, releasedHash)
+	}
+}
+
+// removeStrideCorrection removes the code that only a oneDNN after 3.2 gets.
+func removeStrideCorrection(t *testing.T, dir string) {
+	t.Helper()
+	text, err := source.ReadFile("primitive.c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	correction := regexp.MustCompile(`#if DNNL_VERSION_MAJOR \* 100 \+ DNNL_VERSION_MINOR > 302\n[^#]*#endif\n+`)
+	if err := os.WriteFile(filepath.Join(dir, "primitive.c"), correction.ReplaceAll(text, nil), 0o600); err != nil {
+		t.Fatal(err)
 	}
 }
 

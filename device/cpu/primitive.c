@@ -157,8 +157,47 @@ static int same_shape(const cpu_shape *x, const cpu_shape *y)
 		x->lda == y->lda && x->ldb == y->ldb && x->ldc == y->ldc;
 }
 
+#if DNNL_VERSION_MAJOR * 100 + DNNL_VERSION_MINOR > 302
+// oneDNN 3.7 ignores the stride of a or c if that is stored as a single column, and so reads or
+// overwrites the gaps. Versions 2.6 and 3.2 do not. The functions below give it dense copies.
+
+static void copy_column(void *to, int64_t to_stride, const void *from, int64_t from_stride, int64_t rows, size_t size)
+{
+	for (int64_t i = 0; i < rows; i++) memcpy((char *)to + i * to_stride * size, (const char *)from + i * from_stride * size, size);
+}
+
+static int multiply_with_dense_a(cpu_lane *l, cpu_shape w, void *a, void *b, float *c)
+{
+	size_t size = w.half ? sizeof(uint16_t) : sizeof(float);
+	void *dense = NULL;
+	if (posix_memalign(&dense, 64, w.k * size)) return CPU_NO_MEMORY;
+	copy_column(dense, 1, a, w.lda, w.k, size);
+	w.lda = 1;
+	int status = cpu_product(l, &w, dense, b, c);
+	free(dense);
+	return status;
+}
+
+static int multiply_with_dense_c(cpu_lane *l, cpu_shape w, void *a, void *b, float *c)
+{
+	int64_t stride = w.ldc;
+	void *dense = NULL;
+	if (posix_memalign(&dense, 64, w.m * sizeof(float))) return CPU_NO_MEMORY;
+	copy_column(dense, 1, c, stride, w.m, sizeof(float));
+	w.ldc = 1;
+	int status = cpu_product(l, &w, a, b, dense);
+	copy_column(c, stride, dense, 1, w.m, sizeof(float));
+	free(dense);
+	return status;
+}
+#endif
+
 int cpu_product(cpu_lane *l, const cpu_shape *w, void *a, void *b, float *c)
 {
+#if DNNL_VERSION_MAJOR * 100 + DNNL_VERSION_MINOR > 302
+	if (w->ta && w->m == 1 && w->k > 1 && w->lda > 1) return multiply_with_dense_a(l, *w, a, b, c);
+	if (w->n == 1 && w->m > 1 && w->ldc > 1) return multiply_with_dense_c(l, *w, a, b, c);
+#endif
 	cpu_use_one_thread();
 	if (!l->primitives && !(l->primitives = open_primitives())) return CPU_NO_MEMORY;
 	struct cpu_primitives *p = l->primitives;
