@@ -145,7 +145,7 @@ test-versions: deps ## test programs with the oldest and the newest Python, PyTo
 		python=$$(scripts/trainer-python.sh $$end) && $$python -m pytest -q $(TRAINERS) && \
 		LIGHTNING=pytorch_lightning $$python -m pytest -q program/python/tests/test_lightning.py || exit 1; done
 
-TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py loaders.py values.py gathering.py patched.py)
+TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py loaders.py values.py gathering.py patched.py torchrun_habits.py)
 
 .PHONY: test-trainers
 test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 15 minutes
