@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -52,11 +51,7 @@ func (c *Coordinator) assembleCluster() {
 		}
 		if err != nil && err.Error() != last && c.ctx.Err() == nil {
 			last = err.Error()
-			if errors.Is(err, errRemoved) {
-				c.cfg.Log.Warn(last, "id", c.disk.id)
-			} else {
-				c.cfg.Log.Info("waiting for the cluster", "reason", err)
-			}
+			c.cfg.Log.Info("waiting for the cluster", "reason", err)
 		}
 		pause := assembleEvery
 		if status.Code(err) == codes.FailedPrecondition {
@@ -70,26 +65,25 @@ func (c *Coordinator) assembleCluster() {
 	}
 }
 
-// errRemoved is not final: a new node also lacks its own entry while it has only the leader's
-// snapshot.
-var errRemoved = errors.New("this coordinator has been removed from its cluster")
-
 func (c *Coordinator) tryAssembleCluster() (done bool, err error) {
 	if servers := c.members(); len(servers) > 0 {
 		i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == c.disk.id })
 		switch {
 		case i < 0:
-			return false, errRemoved
+			// The leader has removed the node's old address, or has so far sent only its snapshot.
+			// removeNode refuses a running node, so no node reads that an operator has removed it.
+			return false, c.requestReadmission()
 		case servers[i].Suffrage == raft.Voter && string(servers[i].Address) == c.addr:
 			return true, nil
+		case c.Leading():
+			// correctOwnAddress has failed, because the log lists another node at this address.
+			_, err := c.enterAddress(c.ctx, servers[i].ID, raft.ServerAddress(c.addr))
+			return false, err
 		case isSoleVoter(servers, i):
 			return false, nil // see correctOwnAddress
 		}
 		// The node has no vote yet, or its address has changed.
-		if leader, _ := c.raft.LeaderWithID(); leader == "" {
-			c.learnAddresses()
-		}
-		return false, c.requestAdmission(new(c.fsm.View().LastRestore().GetClusterId()))
+		return false, c.requestReadmission()
 	}
 	answers := map[string]*rpcpb.ClusterResponse{}
 	var missing []error
@@ -150,44 +144,12 @@ func (c *Coordinator) compareFlags() {
 	}
 }
 
-// learnAddresses asks the configured addresses for the ids of their nodes. If all nodes have new
-// addresses, they find one another in this way and elect a leader, which admits them at the new
-// addresses.
-func (c *Coordinator) learnAddresses() {
-	for _, a := range slices.Concat(c.cfg.Peers, c.cfg.Join) {
-		if a == c.addr {
-			continue
-		}
-		if r, err := c.ask.ClusterAt(c.ctx, a); err == nil {
-			c.moved.setAddress(r.SelfId, a)
-		}
-	}
-}
-
-// addressBook has the present addresses of nodes whose addresses in Raft's configuration may be
-// old.
-type addressBook struct {
-	mu   sync.Mutex
-	byID map[string]string
-}
-
-func (b *addressBook) setAddress(id, addr string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.byID[id] = addr
-}
-
-// presentAddress returns the address of a node whose configured address may be old.
-func (b *addressBook) presentAddress(id, configured string) string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return cmp.Or(b.byID[id], configured)
-}
-
 // joinExistingCluster asks for admission to the cluster of a member, unless it already contains
-// this node.
+// this node at its address.
 func (c *Coordinator) joinExistingCluster(member *rpcpb.ClusterResponse) error {
-	isListed := slices.ContainsFunc(member.Coordinators, func(i *rpcpb.CoordinatorInfo) bool { return i.Id == c.disk.id })
+	isListed := slices.ContainsFunc(member.Coordinators, func(i *rpcpb.CoordinatorInfo) bool {
+		return i.Id == c.disk.id && i.Address == c.addr
+	})
 	switch {
 	case isListed:
 		return nil
@@ -203,6 +165,12 @@ func (c *Coordinator) requestAdmission(clusterID *string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, admissionTimeout)
 	defer cancel()
 	return c.ask.RequestAdmission(ctx, &rpcpb.AddCoordinatorRequest{Id: c.disk.id, Address: c.addr, ClusterId: clusterID})
+}
+
+// requestReadmission is requestAdmission for a node that has a log.
+func (c *Coordinator) requestReadmission() error {
+	c.findVoters(c.ctx, slices.Concat(c.cfg.Peers, c.cfg.Join)...)
+	return c.requestAdmission(new(c.fsm.View().LastRestore().GetClusterId()))
 }
 
 func isSoleVoter(servers []raft.Server, i int) bool {
@@ -261,34 +229,10 @@ func (c *Coordinator) admitNode(ctx context.Context, req *rpcpb.AddCoordinatorRe
 		return fmt.Errorf("admit coordinator %s: %w", addr, errOtherCluster)
 	}
 	server, at := raft.ServerID(id), raft.ServerAddress(addr)
-	if id == c.disk.id {
-		if err := c.correctOwnAddress(); err != nil {
-			return fmt.Errorf("%w: change the address of the leader: %w", errNotLeader, err)
-		}
-		return nil
-	}
-	here := false
-	for _, s := range c.members() {
-		switch {
-		case string(s.ID) == id && string(s.Address) == addr:
-			here = true
-			if s.Suffrage == raft.Voter {
-				return nil
-			}
-		case string(s.Address) == addr, string(s.ID) == id:
-			// Another node had this address, or this node had another address. The entry is removed
-			// and added again: Raft's replication to a peer reads its address without a lock.
-			if err := c.raft.RemoveServer(s.ID, 0, membershipTimeout).Error(); err != nil {
-				return fmt.Errorf("%w: remove coordinator %s: %w", errNotLeader, s.ID, err)
-			}
-			c.cfg.Log.Info("removed a coordinator that has lost its directory or has moved",
-				"id", s.ID, "address", s.Address)
-		}
-	}
-	if !here {
-		if err := c.raft.AddNonvoter(server, at, 0, membershipTimeout).Error(); err != nil {
-			return fmt.Errorf("%w: add coordinator %s: %w", errNotLeader, addr, err)
-		}
+	c.moved.setAddress(id, addr)
+	votes, err := c.enterAddress(ctx, server, at)
+	if err != nil || votes {
+		return err
 	}
 	if err := c.waitUntilCaughtUp(ctx, addr, c.raft.CommitIndex()); err != nil {
 		return err
@@ -315,7 +259,7 @@ func (c *Coordinator) removeNode(ctx context.Context, addr string) error {
 		}
 		return fmt.Errorf("%w: the coordinators are %s", state.ErrNotFound, strings.Join(known, ", "))
 	}
-	if _, err := c.ask.ClusterAt(ctx, addr); err == nil {
+	if _, err := c.ask.ClusterAt(ctx, addr); err == nil || c.isReachable(ctx, servers[at]) {
 		return fmt.Errorf("%w: the coordinator answers; stop it first", state.ErrState)
 	}
 	if err := c.raft.RemoveServer(servers[at].ID, 0, membershipTimeout).Error(); err != nil {

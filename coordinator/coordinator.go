@@ -33,6 +33,7 @@ type Coordinator struct {
 	net   *transport
 	// present addresses of nodes that have moved
 	moved      addressBook
+	entering   sync.Mutex // held by enterAddress
 	candidates candidates // nodes that wait for a vote, if this node leads
 	replaced   replacedNodes
 	grpc       *grpc.Server
@@ -60,7 +61,7 @@ func Start(cfg Config) (*Coordinator, error) {
 		return nil, fmt.Errorf("start coordinator: %w", err)
 	}
 	c := &Coordinator{cfg: cfg.withDefaults(), changed: newBroadcast(), queueWait: newQueueWait()}
-	c.candidates.asked, c.moved.byID = map[string]time.Time{}, map[string]string{}
+	c.candidates.asked, c.moved.byID = map[string]time.Time{}, map[string]notedAddress{}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	if err := c.startParts(); err != nil {
 		return nil, fmt.Errorf("start coordinator: %w", errors.Join(err, c.Close()))

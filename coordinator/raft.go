@@ -26,7 +26,7 @@ func (c *Coordinator) raftConfig(logger hclog.Logger) *raft.Config {
 	r.SnapshotThreshold, r.TrailingLogs = c.cfg.Raft.Snapshot, c.cfg.Raft.Snapshot
 	r.SnapshotInterval = cmp.Or(c.cfg.compactEvery, 30*time.Second)
 	r.Logger = logger
-	// A node that was removed from the cluster keeps running and says so.
+	// A node that was removed from the cluster keeps running, because a move removes it too.
 	r.ShutdownOnRemove = false
 	return r
 }

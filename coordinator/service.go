@@ -276,6 +276,7 @@ func (s *service) AddCoordinator(
 		return nil, status.Errorf(codes.InvalidArgument,
 			"add coordinator: id %q, address %q: want both, the id at most %d long", req.Id, req.Address, maxID)
 	}
+	s.c.findVoters(ctx, req.Address)
 	if _, err := s.confirmLeader(ctx); err != nil {
 		return nil, err
 	}
