@@ -158,6 +158,7 @@ INVALID = {
 INVALID_ARGUMENTS = (
     *("label_smoothing_factor", "gradient_checkpointing", "neftune_noise_alpha"),
     *("use_liger_kernel", "load_best_model_at_end", "dataloader_persistent_workers"),
+    *("tpu_metrics_debug", "past_index"),  # transformers 4: for a TPU, and for XLNet
 )
 INVALID_ROWS = {f"TrainingArguments.{name}" for name in INVALID_ARGUMENTS} | {
     f"{family}.{hook} {effect}"
