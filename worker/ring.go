@@ -109,6 +109,11 @@ func (g *generation) openLinks(
 	both.Go(func() error { <-dialled; return watchLink(ctx, next, to, accepted) })
 	both.Go(func() error { <-accepted; return watchLink(ctx, prev, from, dialled) })
 	if err := both.Wait(); err != nil {
+		if g.ctx.Err() != nil {
+			// This member was told to leave. A neighbour that heard itself blamed would report that
+			// it cannot train the job.
+			err = context.Cause(g.ctx)
+		}
 		for _, l := range []allreduce.Link{next, prev} {
 			if l != nil {
 				_ = l.Close(err) // the generation ends with err already

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc/codes"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
 	"github.com/ringleader-dev/ringleader/allreduce/memlink"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
@@ -64,6 +66,22 @@ func testGeneration(t *testing.T, n int, rank ringleader.Rank, addresses ...stri
 	g := newGeneration(context.Background(), a, as, rank)
 	t.Cleanup(func() { g.saver.Close(); a.peers.close() })
 	return g
+}
+
+// TestLeaverBlamesNoNeighbour: a member that is drained while it connects must not accuse the
+// neighbour that it was waiting for. openLinks sends its error over the link that is already open.
+func TestLeaverBlamesNoNeighbour(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	noError(t, err)
+	defer silent.Close()
+	g := testGeneration(t, 2, 0, "", silent.Addr().String())
+	g.agent.links = grpclink.NewServer()
+	g.stage.enter(stageJoining)
+	g.requestDrain()
+	_, _, err = g.openLinks(g.ctx, time.Minute, allreduce.GangRing, 1, 1)
+	if !errors.Is(err, errNotJoined) || errors.As(err, new(*allreduce.Fault)) {
+		t.Errorf("got %v, expected only %v", err, errNotJoined)
+	}
 }
 
 // TestRefusedConnection: dialling ends at once if a member refuses the connection.
