@@ -262,7 +262,7 @@ bench-wire: build ## the part of bench-allreduce with limited NICs and flows (BE
 
 .PHONY: bench-between
 bench-between: build ## compare exact32 and exact24 with DDP and Gloo on two machines (BEFORE=binary adds a column); needs root
-	python=$$(scripts/program-python.sh) && $$python scripts/bench/between.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
+	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/between.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
 
 .PHONY: bench-transports
 bench-transports: build ## compare --ring-transport auto and grpc with Gloo, and write docs/internals/benchmarks.md; needs root
@@ -270,7 +270,7 @@ bench-transports: build ## compare --ring-transport auto and grpc with Gloo, and
 
 .PHONY: bench-programs
 bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/internals/benchmarks.md; 20 minutes
-	python=$$(scripts/program-python.sh) && $$python scripts/bench/programs.py --ringleader $(BIN) $(BENCH)
+	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/programs.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-recovery
 bench-recovery: build ## time recovery from faults beside torchft, and write docs/internals/benchmarks.md; 10 minutes

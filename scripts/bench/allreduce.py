@@ -103,8 +103,9 @@ def measure(o, where, shim, spaces, found):
     """Adds a result for each lap to found, by (where, workers, MiB) and program."""
     mib = o.mib if not LINKS.get(where) else [statistics.median_low(o.mib)]  # there the size hardly matters
     sizes = ["--mib", ",".join(map(str, mib)), "--rounds", str(o.rounds)]
+    rings = [statistics.median_low(o.workers)] if spaces else o.workers  # between.py measures two machines
     for _ in range(o.laps):
-        for n in o.workers:
+        for n in rings:
             apart = ["--namespaces", ",".join(spaces[:n])] if spaces else []
             peer = [sys.executable, __file__, "--gloo", "--workers", str(n)] + sizes + apart
             ours = [o.ringleader, "bench", "allreduce", "--workers", str(n), "--json", "-"] + sizes + apart
@@ -133,7 +134,7 @@ def table(found, where):
         lines.append(f"| {n} | {mib} | {wall['Gloo']:.4f} s | " + " | ".join(ratios) + " |")
         for name in names if mib >= 16 else []:
             long_sums[name].append(wall["Gloo"] / wall[name])
-    if long_sums:
+    if len({n for n, _ in rings}) > 1 and long_sums:
         lines.append("| **geometric mean** | 16 and more | | " + " | ".join(f"**{statistics.geometric_mean(long_sums[name]):.2f}**" for name in names) + " |")
     return "\n".join(lines)
 
