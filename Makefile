@@ -148,7 +148,7 @@ test-versions: deps ## test programs with the oldest and the newest Python, PyTo
 TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py loaders.py values.py gathering.py patched.py torchrun_habits.py)
 
 .PHONY: test-trainers
-test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 15 minutes
+test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 40 CPU minutes
 	@$(pythons) && HOOKS=all "$$RINGLEADER_TORCH" -m pytest -qs program/python/tests/test_hooks.py && \
 		$(binary) go test -vet=off -count=1 -timeout 60m ./e2e -run 'TestScript|TestDerivedJob' -scripts
 
