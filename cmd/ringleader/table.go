@@ -73,7 +73,7 @@ func printFitted(w io.Writer, rows [][]string, minor []string, width int) error 
 	for _, onlyUniform := range []bool{true, false} {
 		for _, name := range minor {
 			column := slices.Index(header, name)
-			if used <= width || isUniform(column) != onlyUniform {
+			if column < 0 || used <= width || isUniform(column) != onlyUniform {
 				continue
 			}
 			used -= widths[column] + columnGap

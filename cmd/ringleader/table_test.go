@@ -27,3 +27,14 @@ func TestFittedTable(t *testing.T) {
 		}
 	}
 }
+
+func TestFittedTableWithoutAMinorColumn(t *testing.T) {
+	rows := [][]string{{"WORKER", "HOST"}, {"w0", "gpu0"}, {"w1", "gpu1"}}
+	var out strings.Builder
+	if err := printFitted(&out, rows, []string{"TRANSPORT", "HOST"}, 8); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.HasPrefix(out.String(), "WORKER\nw0\n") {
+		t.Errorf("expected the host below its row:\n%s", out.String())
+	}
+}

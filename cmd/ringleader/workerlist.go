@@ -26,12 +26,22 @@ func workerList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		const header = "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tENCRYPTION\tLABELS\tVERSION\tPROGRAMS\tTRANSPORT"
-		return printList(out, asJSON, api.DescribeAllWorkers(info), header, func(w api.Worker) string {
-			return strings.Join([]string{
+		workers := api.DescribeAllWorkers(info)
+		header := "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tENCRYPTION\tLABELS\tVERSION\tPROGRAMS"
+		// Scripts read the last column, so the default transport adds none.
+		usesGRPC := slices.ContainsFunc(workers, func(w api.Worker) bool { return w.RingTransport == "grpc" })
+		if usesGRPC {
+			header += "\tTRANSPORT"
+		}
+		return printList(out, asJSON, workers, header, func(w api.Worker) string {
+			cells := []string{
 				w.ID, w.ShownState(), w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.RingEncryption, string(w.Labels),
-				cmp.Or(w.Version, "unknown"), cmp.Or(w.Programs, "unknown"), w.RingTransport,
-			}, "\t")
+				cmp.Or(w.Version, "unknown"), cmp.Or(w.Programs, "unknown"),
+			}
+			if usesGRPC {
+				cells = append(cells, w.RingTransport)
+			}
+			return strings.Join(cells, "\t")
 		}, "NUMERICS CLASS", "TRANSPORT", "ENCRYPTION", "PROGRAMS", "LABELS", "VERSION", "ADDRESS", "HOST")
 	})
 }
