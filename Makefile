@@ -253,7 +253,7 @@ test-s3: deps ## run only the S3 tests, against a MinIO server, which the first 
 BENCH ?=
 .PHONY: bench-allreduce
 bench-allreduce: build ## compare sums and steps between machines with Gloo's and DDP's, and write docs/internals/benchmarks.md
-	python=$$(scripts/program-python.sh) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
+	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
 	[ "$$(id -u)" != 0 ] || $(MAKE) bench-wire BENCH=
 
 .PHONY: bench-wire
