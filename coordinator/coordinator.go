@@ -88,7 +88,7 @@ func (c *Coordinator) startParts() error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	c.guard = identity.NewGuard(c.cfg.Log, c.isRevoked)
+	c.guard = identity.NewGuard(c.cfg.Log, c.findStanding)
 	c.gate = gate.New(l, address(c.addr), who, admits, c.guard)
 	c.net = newTransport(streams{Listener: c.gate.Listener(identity.Raft), who: who, dial: c.cfg.Dial},
 		&c.moved, 5*c.cfg.Raft.Heartbeat, logger)

@@ -38,6 +38,8 @@ func TestLockOutByName(t *testing.T) {
 		later, _ := c.person(identity.Viewer, "sam", "")
 		admitted("another name", true, other)
 		admitted("locked out", false, unused, lost, later)
+		_, err := later.List(t.Context())
+		wantAnswer(t, err, "its name is locked out")
 		if tokens, err := c.tool.ListTokens(t.Context()); err != nil || tokens[0].Serial != "" || tokens[0].Name != "sam" || tokens[1].Serial == "" {
 			t.Errorf("tokens %v, %v; want the name once", tokens, err)
 		}

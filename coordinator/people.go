@@ -14,9 +14,15 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-func (c *Coordinator) isRevoked(t identity.Token) bool {
+func (c *Coordinator) findStanding(t identity.Token) identity.Standing {
 	v := c.fsm.View()
-	return v.IsRevoked(t.Serial) || v.LockOut(t.Name) != nil
+	switch {
+	case v.IsRevoked(t.Serial):
+		return identity.Revoked
+	case v.LockOut(t.Name) != nil:
+		return identity.LockedOut
+	}
+	return identity.Accepted
 }
 
 // findOwnJob returns the job with this id or key if the caller may control the job.

@@ -20,8 +20,8 @@ import (
 
 // Guard decides about calls, and logs who does what, from where, and what was refused.
 type Guard struct {
-	log       *slog.Logger
-	isRevoked func(Token) bool
+	log      *slog.Logger
+	standing func(Token) Standing
 
 	mu      sync.Mutex
 	quiet   time.Time // until then, refusals are only counted
@@ -36,20 +36,33 @@ type TokenUse struct {
 	From string // address
 }
 
-// NewGuard makes a guard. Without a log, nothing is logged; without isRevoked, no token is revoked.
-func NewGuard(log *slog.Logger, isRevoked func(Token) bool) *Guard {
+// Standing says whether the cluster still accepts a token.
+type Standing int
+
+const (
+	Accepted  Standing = iota
+	Revoked            // by its serial
+	LockedOut          // with all tokens of its name, including later ones
+)
+
+// NewGuard makes a guard. Without a log, nothing is logged; without standing, no token is revoked.
+func NewGuard(log *slog.Logger, standing func(Token) Standing) *Guard {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	if isRevoked == nil {
-		isRevoked = func(Token) bool { return false }
+	if standing == nil {
+		standing = func(Token) Standing { return Accepted }
 	}
-	return &Guard{log: log, isRevoked: isRevoked, uses: map[string]TokenUse{}}
+	return &Guard{log: log, standing: standing, uses: map[string]TokenUse{}}
 }
 
 // checkCall refuses a call that the caller may not make.
 func (g *Guard) checkCall(ctx context.Context, method string) error {
 	caller := CallerOf(ctx)
+	standing := Accepted
+	if caller.Token != nil {
+		standing = g.standing(*caller.Token)
+	}
 	refused := ""
 	switch t := caller.Token; {
 	case !allowsCall(method, caller.Role):
@@ -58,8 +71,11 @@ func (g *Guard) checkCall(ctx context.Context, method string) error {
 	case t != nil && t.expired(time.Now()):
 		refused = fmt.Sprintf("the token of %s expired on %s",
 			caller, time.Unix(t.Until, 0).UTC().Format(time.DateOnly))
-	case t != nil && g.isRevoked(*t):
+	case standing == Revoked:
 		refused = fmt.Sprintf("the token of %s was revoked", caller)
+	case standing == LockedOut:
+		refused = fmt.Sprintf("the token of %s was revoked, because its name is locked out; "+
+			"ask an admin for a token with another name, or to run ringleader token admit", caller)
 	}
 	if refused != "" {
 		g.logRefusal("call refused", append(describeCall(ctx, method), "error", refused)...)

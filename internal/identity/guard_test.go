@@ -23,7 +23,8 @@ func callBy(t *testing.T, c Caller) context.Context {
 }
 
 func TestExpiredAndRevokedTokensAreRefused(t *testing.T) {
-	guard := NewGuard(nil, func(t Token) bool { return t.Serial == "LOST" })
+	standings := map[string]Standing{"LOST": Revoked, "NEW": LockedOut}
+	guard := NewGuard(nil, func(t Token) Standing { return standings[t.Serial] })
 	now := time.Now().Unix()
 	for _, tc := range []struct {
 		serial string
@@ -33,6 +34,7 @@ func TestExpiredAndRevokedTokensAreRefused(t *testing.T) {
 		{"GOOD", now + 60, ""},
 		{"OLD", now - 60, "expired on "},
 		{"LOST", now + 60, "was revoked"},
+		{"NEW", now + 60, "was revoked, because its name is locked out"},
 	} {
 		caller := Caller{Role: Viewer, Name: "ci", Token: &Token{Role: Viewer, Name: "ci", Serial: tc.serial, Until: tc.until}}
 		err := guard.checkCall(callBy(t, caller), rpcpb.CoordinatorService_ListJobs_FullMethodName)
