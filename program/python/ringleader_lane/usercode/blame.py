@@ -64,7 +64,7 @@ def find_module(error: BaseException) -> str:
 def advise(error: BaseException) -> str:  # noqa: PLR0911  one for each kind
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
-        return advise_module()
+        return advise_module() + advise_moved_code()
     if isinstance(error, SystemExit):
         return f"; {DO_NOT_EXIT}"
     if isinstance(error, FileNotFoundError) and error.filename:
@@ -109,6 +109,16 @@ def advise_module() -> str:
         "; install the module for how.python on every worker, or let it travel with the job: "
         "what.program.project for a module beside the program, what.program.environment "
         f"for a package. The interpreter was {sys.executable}"
+    )
+
+
+def advise_moved_code() -> str:
+    """Says how a run that was copied from another machine finds the program's modules."""
+    if not Code.folder or os.path.isdir(Code.folder):
+        return ""
+    return (
+        f". The program's folder {Code.folder} is not on this machine. To resume with a copy of "
+        "it, set what.program.file, and what.program.project if the job has one, to that copy"
     )
 
 
