@@ -209,3 +209,35 @@ func TestExclusionsGrowAndExpire(t *testing.T) {
 		t.Errorf("workers that are gone are remembered: %v", x.sick)
 	}
 }
+
+func TestDoubtDoublesWithEachRefusingWorker(t *testing.T) {
+	var x Exclusions
+	now := time.Unix(100, 0)
+	for i, minutes := range []time.Duration{1, 2, 4, 8, 10, 10} {
+		worker := fmt.Sprint("w", i)
+		x.RecordInability(now, "j", worker, "no data", false)
+		got := x.Excluded()["j"][worker].Doubt.Sub(now)
+		if want := minutes * time.Minute; got != want {
+			t.Errorf("after %d refusals, the job preempts nothing for %v, want %v", i+1, got, want)
+		}
+	}
+}
+
+func TestEachFailedJoinDoublesTheExclusion(t *testing.T) {
+	w := newWorld(t)
+	w.runLine("worker w1")
+	w.runLine("submit j")
+	view := w.s.View()
+	host := machineOf(view.Worker("w1"))
+	join := FailedJoin{Newcomers: []string{"w1"}, Cost: 12 * time.Second}
+	var paths Paths
+	for i, minutes := range []time.Duration{2, 4, 8, 10, 10} {
+		paths.RecordFailedJoin(w.now, view, "j", join)
+		got := paths.read("j").shunned[host].until.Sub(w.now)
+		if want := minutes * time.Minute; got != want {
+			t.Errorf("after %d failed joins, the machine is excluded for %v, want %v", i+1, got, want)
+		}
+		w.now = w.now.Add(got + join.Cost)
+		paths.ForgetOld(w.now, view, w.v.Workers, DefaultPolicy())
+	}
+}

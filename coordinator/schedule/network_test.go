@@ -239,6 +239,22 @@ func (m *simulation) checkFailedJoin(id string) {
 	if now := state.Current(m.s.View().Job(id)); !f.hidden && now.Number > gang.Number && len(now.Members) == len(gang.Members) {
 		m.violate(joinsAreCheap, "job %s has regrouped for nothing", id)
 	}
+	m.checkLastGangTrains(id, gang)
+}
+
+// checkLastGangTrains wants a job to make steps with all members that it had before a failed join.
+func (m *simulation) checkLastGangTrains(id string, last *logpb.Generation) {
+	before := m.v.Steps[id].Step
+	m.waitFor(15 * time.Second)
+	if m.v.Steps[id].Step <= before {
+		m.violate(joinsAreCheap, "job %s makes no step after the join", id)
+	}
+	now := state.Current(m.s.View().Job(id))
+	for _, worker := range listIDs(last) {
+		if state.RankIn(now, worker) < 0 {
+			m.violate(joinsAreCheap, "job %s has lost its member %s", id, worker)
+		}
+	}
 }
 
 // checkPlacement wants the gang of a job in an idle cluster on the fewest machines.
