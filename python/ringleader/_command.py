@@ -7,7 +7,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +42,24 @@ def make_environment(variables: Mapping[str, str]) -> dict[str, str]:
     return {**os.environ, "PATH": path, **variables}
 
 
+@contextmanager
+def open_environment(variables: Mapping[str, str]) -> Iterator[dict[str, str]]:
+    """Yields `make_environment`, with a link to this Python if its folder has another python3.
+
+    For example, /usr/bin of RHEL 8 has python3.12 beside a python3 of version 3.6.
+    """
+    env = make_environment(variables)
+    neighbour = os.path.join(os.path.dirname(sys.executable), "python3")
+    is_virtual = sys.prefix != sys.base_prefix  # a link would lose the environment's packages
+    if is_virtual or os.path.realpath(neighbour) == os.path.realpath(sys.executable):
+        yield env
+        return
+    with tempfile.TemporaryDirectory(prefix="ringleader-") as folder:
+        Path(folder, "python3").symlink_to(sys.executable)
+        env["PATH"] = folder + os.pathsep + env["PATH"]
+        yield env
+
+
 def run_command(command: str, operand: StrPath | None, env: Mapping[str, str], **flags: Any) -> str:
     """Runs `ringleader COMMAND FLAGS -- OPERAND`, and returns its standard output.
 
@@ -54,13 +73,14 @@ def run_command(command: str, operand: StrPath | None, env: Mapping[str, str], *
     with (
         tempfile.TemporaryFile("w+", encoding="utf-8") as output,
         tempfile.NamedTemporaryFile() as error,
+        open_environment({**env, "RINGLEADER_ERROR_FILE": error.name}) as environment,
     ):
         with subprocess.Popen(
             arguments,
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=subprocess.PIPE,
-            env=make_environment({**env, "RINGLEADER_ERROR_FILE": error.name}),
+            env=environment,
             encoding="utf-8",
             errors="replace",
             # Jupyter kills a kernel's whole process group. A run outside of it sees its standard

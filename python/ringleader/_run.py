@@ -4,6 +4,7 @@ import json
 import os
 import tempfile
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -94,10 +95,11 @@ class Run:
         return self._load_model(load_file)
 
     def arrays(self) -> "dict[str, np.ndarray[Any, Any]]":
-        """Returns the tensors of `state_dict` as NumPy arrays, and needs no PyTorch."""
-        from safetensors.numpy import load_file
+        """Returns the tensors of `state_dict` as NumPy arrays, and needs no PyTorch.
 
-        return self._load_model(load_file)
+        A bfloat16 tensor becomes float32, unless JAX or ml_dtypes has added that type to NumPy.
+        """
+        return self._load_model(load_arrays)
 
     def export_pinnerformer(self, dir: StrPath, data: StrPath, *, as_of: str = "end") -> None:
         """Writes the model and its inputs to a new directory, for `ringleader.pinnerformer`.
@@ -116,6 +118,25 @@ class Run:
 
     def _ask(self, command: str, **flags: Any) -> Any:
         return json.loads(run_command(command, self.name, self._env, json=True, **flags))
+
+
+def load_arrays(file: Path) -> "dict[str, np.ndarray[Any, Any]]":
+    import numpy as np
+    from safetensors import deserialize, safe_open
+    from safetensors.numpy import load_file
+
+    with suppress(TypeError):  # NumPy itself has no bfloat16
+        return load_file(file)
+    arrays = {}
+    with safe_open(file, "numpy") as tensors:
+        for name, raw in deserialize(file.read_bytes()):
+            if raw["dtype"] == "BF16":  # the upper half of a float32
+                halves = np.frombuffer(raw["data"], np.uint16)
+                words = halves.astype(np.uint32) << 16
+                arrays[name] = words.view(np.float32).reshape(raw["shape"])
+            else:
+                arrays[name] = tensors.get_tensor(name)
+    return arrays
 
 
 def name_run(run: Run | StrPath | None) -> StrPath | None:

@@ -1,9 +1,11 @@
+import io
 import json
 import math
 import os
 import select
 import signal
 import socket
+import struct
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +17,7 @@ import pytest
 
 import ringleader
 from ringleader._command import find_binary
+from ringleader._run import load_arrays
 
 # The gradient is 1, so each step of SGD lowers the weight by the learning rate.
 PROGRAM = """
@@ -66,6 +69,7 @@ def test_results(cluster: ringleader.Cluster) -> None:
     assert (info["name"], info["state"], info["spec"]["what"]["seed"]) == ("a: b", "succeeded", 3)
     assert ringleader.JobInfo.__required_keys__ <= info.keys()
     assert cluster.job("--results").id == job.id
+    assert cluster.submit("job.yaml", key="--results", set=fields).id == job.id
     assert job.id in [j["id"] for j in cluster.jobs(state=("succeeded", "failed"), owner="ada")]
     assert job.id not in [j["id"] for j in cluster.jobs(state="queued")]
 
@@ -107,6 +111,52 @@ def test_best_weights(cluster: ringleader.Cluster) -> None:
     ):
         assert (run.best().arrays()["weight"] == -1).all()
         assert (run.arrays()["weight"] == -2).all()
+
+
+def test_best_checkpoint_is_a_source(cluster: ringleader.Cluster) -> None:
+    fields = {"what.validate.every": 2, "what.stop": {"min": "depth", "patience": 5}}
+    job = cluster.submit("job.yaml", set=fields).wait()
+    started = ringleader.local("job.yaml", "started", start_from=job.best())
+    assert (started.arrays()["weight"] == -3).all()
+    resumed = ringleader.local("job.yaml", "resumed", resume=job.best(), set=fields, stop_at=3)
+    assert (resumed.arrays()["weight"] == -1.5).all()
+
+
+def test_bfloat16_arrays_become_float32() -> None:
+    tensors = {
+        "count": {"dtype": "I32", "shape": [1], "data_offsets": [0, 4]},
+        "frozen": {"dtype": "BF16", "shape": [2, 1], "data_offsets": [4, 8]},
+    }
+    header = json.dumps(tensors).encode()
+    values = struct.pack("<iHH", 7, 0x3FC0, 0xC000)
+    file = Path("model.safetensors")
+    file.write_bytes(struct.pack("<Q", len(header)) + header + values)
+    arrays = load_arrays(file)
+    np.testing.assert_array_equal(arrays["count"], np.int32([7]), strict=True)
+    np.testing.assert_array_equal(arrays["frozen"], np.float32([[1.5], [-2]]), strict=True)
+
+
+def test_missing_results() -> None:
+    Path("train.py").write_text(Path("train.py").read_text().partition("def evaluate")[0])
+    run = ringleader.local("job.yaml", "run")
+    best = run.best()
+    with pytest.raises(ringleader.InputError, match="best"):
+        best.arrays()
+    assert run.outputs() == []
+    with pytest.raises(ringleader.InputError, match="output"):
+        run.outputs("files")
+
+
+def test_program_runs_in_the_callers_python(tmp_path: Path) -> None:
+    """Outside of a virtual environment, the python3 beside the caller may be another version."""
+    folder = tmp_path / "bin"
+    folder.mkdir()
+    caller = folder / "python3.99"
+    caller.symlink_to(Path(sys.executable).resolve())
+    (folder / "python3").symlink_to("/bin/false")
+    code = "import ringleader; ringleader.local('job.yaml', 'run')"
+    env = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    subprocess.run([caller, "-c", code], env=env, check=True)
 
 
 def test_sweep_with_a_failure(cluster: ringleader.Cluster) -> None:
@@ -159,6 +209,24 @@ def test_set_takes_nested_values(capsys: pytest.CaptureFixture[str]) -> None:
     assert capsys.readouterr().err.startswith('note: the job file has no key "on"')
 
 
+def test_interruption_stops_a_local_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Keyboard(io.StringIO):
+        """Interrupts only this process, at the first line with a loss."""
+
+        def write(self, text: str) -> int:
+            if "  loss " in text:
+                monkeypatch.setattr(sys, "stderr", sys.__stderr__)
+                signal.raise_signal(signal.SIGINT)
+            return len(text)
+
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # background commands ignore it
+    monkeypatch.setattr(sys, "stderr", Keyboard())
+    with pytest.raises(KeyboardInterrupt):
+        ringleader.local("job.yaml", "run", set={"what.steps": 10**7, "how.checkpoint.every": 0})
+    assert Path("run/state").read_text() == "cancelled\n"
+    assert ringleader.Run("run").digest()
+
+
 def test_local_stores_a_checkpoint_when_its_caller_is_killed() -> None:
     """Jupyter kills the whole process group of a kernel."""
     fields = {"what.steps": 10**7, "how.checkpoint.every": 0}
@@ -182,8 +250,11 @@ def test_bad_input_submits_nothing(cluster: ringleader.Cluster) -> None:
     before = cluster.jobs()
     with pytest.raises(ringleader.InputError, match=r"^read job file: .*none\.yaml"):
         cluster.submit("none.yaml")
-    with pytest.raises(ringleader.InputError, match=r"what\.shards.*-1"):
-        cluster.sweep("job.yaml", {"what.shards": [-1, 1]}, key="wrong")
+    for shards in [-1, 1], [1, -1]:
+        with pytest.raises(ringleader.InputError, match=r"what\.shards.*-1"):
+            cluster.sweep("job.yaml", {"what.shards": shards}, key="wrong")
+    with pytest.raises(ringleader.UsageError, match="--workers"):
+        ringleader.local("job.yaml", "run", workers=2)
     with pytest.raises(ringleader.UsageError, match="--retry: want the --key"):
         cluster.submit("job.yaml", retry=True)
     with pytest.raises(ringleader.InputError, match="no-such-key"):
