@@ -133,6 +133,36 @@ def check_all_values() -> None:
     assert CLIENT in list_peers(release["NetworkPolicy/coordinators"], 7600)
 
 
+def check_network_policies() -> None:
+    """Checks that the policies admit nobody beyond the peers that deploy/README.md lists."""
+    monitor = {"podSelector": {"matchLabels": {"app": "prometheus"}}}
+    values = {"clients": [CLIENT], "monitoring": [monitor], "workerEgress": [STORE]}
+    release = render("policies", chart, {"networkPolicy": values, "workers": {"gpu": GPUS}})
+    labels = {"app.kubernetes.io/name": "ringleader", "app.kubernetes.io/instance": "ringleader"}
+    own = {"podSelector": {"matchLabels": labels}}
+    ring = {"podSelector": {"matchLabels": labels | {"app.kubernetes.io/component": "worker"}}}
+
+    coordinators = release["NetworkPolicy/coordinators"]
+    assert list_peers(coordinators, 7600) == [own, CLIENT]
+    assert list_peers(coordinators, 7680) == [CLIENT, monitor]
+
+    workers = release["NetworkPolicy/workers"]
+    for container in get_pod(release["Deployment/worker-gpu"])["containers"]:
+        for port in container["ports"]:
+            want = ring if port["name"].startswith("ring-") else monitor
+            assert list_peers(workers, port["containerPort"]) == [want], port
+    dns = {"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]}
+    assert workers["spec"]["egress"] == [{"to": [own]}, dns, STORE]
+    assert workers["spec"]["policyTypes"] == ["Ingress", "Egress"]
+
+    for policy, name in (
+        (coordinators, "StatefulSet/coordinator"),
+        (workers, "Deployment/worker-gpu"),
+    ):
+        selected = policy["spec"]["podSelector"]["matchLabels"]
+        assert selected.items() <= release[name]["spec"]["template"]["metadata"]["labels"].items()
+
+
 def check_scratch() -> None:
     """Checks that a worker has /dev/shm and /var/tmp once, also if the values mount one of them."""
     own = {
@@ -239,5 +269,6 @@ check_on_demand()
 check_pools_with_equal_names()
 check_earlier_keda_and_coordinators()
 check_all_values()
+check_network_policies()
 check_scratch()
 check_upgrade()

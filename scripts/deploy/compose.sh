@@ -41,5 +41,6 @@ podman exec $coordinator sh -ec 'echo --index-url http://coordinator:8000 >>proj
 ringleader job submit project/job.yaml --token-file /tmp/researcher --set what.program.config.key=/workspace/worker.key \
   --set how.workers.min=2 --wait --timeout 5m
 
-podman exec ringleader-test_worker_1 sh -c '! grep -rls ^rlk1 /workspace /data' || die "a worker has the cluster's key"
+# Without -q, an unreadable file would make grep fail even after a match.
+podman exec ringleader-test_worker_1 sh -c '! grep -rqs ^rlk1 /workspace /data' || die "a worker has the cluster's key"
 [ "$(ringleader worker list | grep -c '^w-')" = 2 ] || die "want two workers"
