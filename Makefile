@@ -64,7 +64,7 @@ test-breaks: deps ## break the strict device at each wait of two steps, an evalu
 
 CLUSTERS ?= 500
 .PHONY: test-scheduler
-test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each rule (CLUSTERS=10000)
+test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each listed rule (CLUSTERS=10000)
 	go test ./coordinator/schedule -vet=off -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds|TestDay' -clusters $(CLUSTERS) -mutants
 
 SEQUENCES ?= 2000

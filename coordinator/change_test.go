@@ -77,3 +77,28 @@ func TestChangeJob(t *testing.T) {
 		c.checkInvariants()
 	})
 }
+
+// TestChangedJobTakesNextTurn: a job that gets a new priority does not overtake the job that its
+// owner already has there, although it is older.
+func TestChangedJobTakesNextTurn(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		submit := func(key string, spec []byte) {
+			if _, err := c.tool.Submit(t.Context(), &rpcpb.SubmitJobRequest{Key: key, Spec: spec}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		alone := job.Workers{Min: 1, Max: 1}
+		submit("changed", newSpec(t, func(s *job.Spec) {
+			s.How.Workers = alone
+			s.How.Priority = 1
+		}))
+		submit("waiting", newSpec(t, func(s *job.Spec) { s.How.Workers = alone }))
+		if _, err := c.tool.Change(t.Context(), "changed", "how.priority=0"); err != nil {
+			t.Fatal(err)
+		}
+		assigned := c.startWorker("w1").waitForAssign()
+		if want := c.getJob("waiting").Id; assigned.JobId != want {
+			t.Errorf("the worker got job %s, want %s", assigned.JobId, want)
+		}
+	})
+}
