@@ -68,6 +68,9 @@ func readDatabase(path string) (*database, error) {
 }
 
 func (d *database) readValues(tx *bbolt.Tx) error {
+	if err := checkBoltPages(tx); err != nil {
+		return err
+	}
 	meta := tx.Bucket([]byte(metadb.MetaBucket))
 	stable := tx.Bucket([]byte(metadb.StableBucket))
 	if meta == nil || stable == nil {
