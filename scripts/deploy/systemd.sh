@@ -19,7 +19,24 @@ python3 -m zipfile -e /index/uv/*.whl /root/uv && install -m 755 /root/uv/uv-*.d
 systemd-run python3 -m http.server --bind 127.0.0.1 --directory /index 8000
 echo UV_DEFAULT_INDEX=http://127.0.0.1:8000 >>/etc/ringleader/worker.env
 systemctl daemon-reload
-systemctl enable --now ringleader-coordinator ringleader-worker@cpu
+
+# until_ok COMMAND...: repeats a command until it succeeds.
+until_ok() { for _ in $(seq 300); do "$@" && return; sleep 0.2; done; return 1; }
+
+# worker_root prints the path below which the files appear as the worker sees them.
+worker_root() { echo "/proc/$(systemctl show --property MainPID --value ringleader-worker@cpu)/root"; }
+
+check_log_is_hidden() {
+  local visible
+  test -n "$(ls /var/lib/ringleader-coordinator)"
+  visible=$(ls "$(worker_root)/var/lib/ringleader-coordinator")
+  test -z "$visible"
+}
+
+# The worker starts first, as on a machine that gets its coordinator later.
+systemctl enable --now ringleader-worker@cpu
+until_ok test -s /var/lib/ringleader-worker/cpu/id
+systemctl enable --now ringleader-coordinator
 
 cd /srv/ringleader
 cp /source/examples/data/complete-journey/purchases.parquet log.parquet
@@ -28,9 +45,7 @@ export RINGLEADER_TOKEN_FILE=/etc/ringleader/token RINGLEADER_COORDINATORS=127.0
 ringleader data import log.parquet --out shop --user household_id --item product_id --time unix_s
 ringleader job submit job.yaml --set what.data=shop --set what.steps=12 --set how.store=run --wait
 ringleader evaluate --checkpoint run --data shop
-
-# until_ok COMMAND...: repeats a command until it succeeds.
-until_ok() { for _ in $(seq 300); do "$@" && return; sleep 0.2; done; return 1; }
+check_log_is_hidden
 
 # A worker that is stopped finishes its step, and stores the program's state: the job has no other checkpoint until its end.
 program=(/source/examples/programs/regression.yaml --set what.epochs=40 --set how.checkpoint.every=0)
@@ -76,10 +91,18 @@ until_ok env RINGLEADER_TOKEN_FILE=/root/new ringleader worker list
 
 # The worker sees neither the cluster's key, also after an editor has replaced the file, nor the coordinator's log.
 install -m 600 -o ringleader /root/both /etc/ringleader/edited && mv /etc/ringleader/edited /etc/ringleader/token
-view=/proc/$(systemctl show --property MainPID --value ringleader-worker@cpu)/root
+view=$(worker_root)
 test -s "$view/etc/ringleader/worker/key"
 test ! -e "$view/etc/ringleader/token"
-test -z "$(ls "$view/var/lib/ringleader-coordinator")"
+check_log_is_hidden
+
+# The guide's commands for a restore keep the jobs, and the running worker still does not see the log.
+systemctl stop ringleader-coordinator
+cd /root
+sed -n '/^dir=.var.lib/,/^systemctl start/p' /source/coordinators.md >restore.sh
+bash -ex restore.sh
+until_ok job_has '.state == "succeeded"'
+check_log_is_hidden
 
 systemctl stop ringleader-worker@cpu ringleader-coordinator
 ! systemctl is-failed ringleader-worker@cpu ringleader-coordinator
