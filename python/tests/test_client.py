@@ -13,6 +13,8 @@ from types import MappingProxyType
 from typing import Any
 
 import numpy as np
+import pandas as pd
+import polars as pl
 import pytest
 
 import ringleader
@@ -76,6 +78,8 @@ def test_results(cluster: ringleader.Cluster) -> None:
     curves = job.curves()
     assert (curves["step"], curves["loss"]) == ([1, 2, 3, 4], [0, -3, -6, -9])
     np.testing.assert_equal(curves["depth"], [math.nan, math.nan, math.nan, 2])
+    np.testing.assert_equal(pd.DataFrame(curves).to_dict("list"), curves)
+    np.testing.assert_equal(pl.DataFrame(curves).to_dict(as_series=False), curves)
     assert job.logs()[0].keys() == ringleader.LogLine.__required_keys__
     assert job.logs(worker="another") == []
     assert [file["name"] for file in job.outputs("files")] == ["config.json"]
