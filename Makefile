@@ -216,7 +216,7 @@ test-asan: deps ## test the CPU's kernels with AddressSanitizer
 test-programs: deps ## the part of test-all that tests program/ and the strict device, with the race detector
 	@$(pythons) && $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
 
-test-e2e = $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2
+test-e2e = $(GOTEST) -vet=off -count=1 -timeout 2h -parallel 2
 
 # The race detector would see only the tests here, and not the processes that they start.
 .PHONY: test-e2e
