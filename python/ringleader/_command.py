@@ -1,5 +1,6 @@
 """Runs the binary, and turns Python's values into its flags."""
 
+import hashlib
 import json
 import os
 import re
@@ -8,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -54,10 +55,35 @@ def open_environment(variables: Mapping[str, str]) -> Iterator[dict[str, str]]:
     if is_virtual or os.path.realpath(neighbour) == os.path.realpath(sys.executable):
         yield env
         return
-    with tempfile.TemporaryDirectory(prefix="ringleader-") as folder:
-        Path(folder, "python3").symlink_to(sys.executable)
-        env["PATH"] = folder + os.pathsep + env["PATH"]
+    with ExitStack() as cleanup:
+        try:
+            folder = link_python(find_cache())
+        except OSError:  # for example, a container's home directory is read-only
+            temporary = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="ringleader-"))
+            folder = link_python(Path(temporary))
+        env["PATH"] = str(folder) + os.pathsep + env["PATH"]
         yield env
+
+
+def find_cache() -> Path:
+    """Returns this user's cache, where the binary keeps environments too."""
+    caches = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
+    if not os.path.isabs(caches):
+        raise FileNotFoundError(caches)
+    return Path(caches, "ringleader")
+
+
+def link_python(cache: Path) -> Path:
+    """Returns a folder below `cache` in which python3 is a link to this Python.
+
+    An environment that uv builds refers to the link, and works only as long as the link exists.
+    """
+    name = hashlib.sha256(os.fsencode(sys.executable)).hexdigest()[:32]
+    folder = cache / "interpreters" / name
+    folder.mkdir(parents=True, exist_ok=True)
+    with suppress(FileExistsError):
+        (folder / "python3").symlink_to(sys.executable)
+    return folder
 
 
 def run_command(command: str, operand: StrPath | None, env: Mapping[str, str], **flags: Any) -> str:

@@ -151,16 +151,43 @@ def test_missing_results() -> None:
         run.outputs("files")
 
 
-def test_program_runs_in_the_callers_python(tmp_path: Path) -> None:
-    """Outside of a virtual environment, the python3 beside the caller may be another version."""
+@pytest.fixture
+def system_python(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Returns a Python outside of a virtual environment, beside which python3 is another program."""
     folder = tmp_path / "bin"
     folder.mkdir()
-    caller = folder / "python3.99"
-    caller.symlink_to(Path(sys.executable).resolve())
+    python = folder / "python3.99"
+    python.symlink_to(Path(sys.executable).resolve())
     (folder / "python3").symlink_to("/bin/false")
+    (folder / "uv").symlink_to(Path(sys.executable).with_name("uv"))
+    monkeypatch.setenv("PYTHONPATH", os.pathsep.join(sys.path))
+    monkeypatch.setenv("UV_OFFLINE", "1")
+    return python
+
+
+@pytest.mark.parametrize("cache", ["cache", "job.yaml/cannot-be-created"])
+def test_program_runs_in_the_callers_python(
+    system_python: Path, tmp_path: Path, cache: str
+) -> None:
     code = "import ringleader; ringleader.local('job.yaml', 'run')"
-    env = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
-    subprocess.run([caller, "-c", code], env=env, check=True)
+    env = os.environ | {"XDG_CACHE_HOME": str(tmp_path / cache)}
+    subprocess.run([system_python, "-c", code], env=env, check=True)
+
+
+def test_second_call_reuses_the_environment(system_python: Path, tmp_path: Path) -> None:
+    project = tmp_path / "project"
+    project.mkdir()
+    (project / "train.py").write_text(PROGRAM.replace("FAILS", "False"))
+    (project / "requirements.txt").touch()
+    program = "file: train.py, project: ., environment: requirements.txt"
+    (project / "job.yaml").write_text(JOB.replace("file: train.py", program))
+    env = os.environ | {"XDG_CACHE_HOME": str(tmp_path / "cache")}
+    for run in ["first", "second"]:
+        code = f"import ringleader; ringleader.local('project/job.yaml', '{run}')"
+        subprocess.run([system_python, "-c", code], env=env, check=True)
+
+    built = list(tmp_path.glob("cache/ringleader/environments/*.done"))
+    assert len(built) == 1
 
 
 def test_sweep_with_a_failure(cluster: ringleader.Cluster) -> None:
