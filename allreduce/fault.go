@@ -24,6 +24,8 @@ type Fault struct {
 	Diverged []ringleader.Rank
 	How      string // how the fault was detected, for example "heartbeat stopped for 2s"
 	Err      error  // the underlying error; may be nil
+	// Relayed means that another member detected the fault, and a neighbour passed it on.
+	Relayed bool
 }
 
 // Error returns the culprit, how the fault was detected, and the underlying error.
@@ -105,7 +107,7 @@ func UnmarshalCause(b []byte) error {
 	case len(b) >= 5 && b[0] >= causeNoCulprit && b[0] <= causeDiverged:
 		f := &Fault{
 			Culprit: ringleader.Rank(binary.LittleEndian.Uint32(b[1:])), HasCulprit: b[0] != causeNoCulprit,
-			Hung: b[0] == causeHung,
+			Hung: b[0] == causeHung, Relayed: true,
 		}
 		if text, ok := f.parseDiverged(b[0], b[5:]); ok && len(text) <= maxCause {
 			f.How = strings.ToValidUTF8(string(text), "?")

@@ -140,7 +140,7 @@ func (g *Group) linkFault(n *neighbour, err error) *Fault {
 	case errors.As(err, &f):
 		// The neighbour reported this fault. A culprit must be a member of the gang.
 		if f.HasCulprit && (f.Culprit < 0 || int(f.Culprit) >= g.cfg.Size) {
-			f = &Fault{How: f.How, Err: f.Err}
+			f = &Fault{How: f.How, Err: f.Err, Relayed: f.Relayed}
 		}
 		return f
 	}

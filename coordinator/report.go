@@ -60,6 +60,9 @@ func (l *leadership) recordInability(worker string, h *rpcpb.Holding) {
 	if !h.GetLeft() || h.Culprit != worker || h.Reason == rpcpb.LeftReason_LEFT_REASON_PLANNED {
 		return
 	}
+	if h.Relayed {
+		return // another member blames this one, perhaps for a fault of their link
+	}
 	j := l.jobOfMember(h.JobId, h.Generation, worker)
 	if j == nil {
 		return

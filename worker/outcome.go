@@ -49,6 +49,7 @@ func (g *generation) explainEnd(err error) outcome {
 			break // a neighbour sent this rank while the links were opened
 		}
 		o.Culprit, o.Hung = g.assign.Members[fault.Culprit].WorkerId, fault.Hung
+		o.Relayed = fault.Relayed
 		if fault.Culprit == g.rank && fault.Err != nil {
 			o.How = rpcPrefix.ReplaceAllString(fault.Err.Error(), "")
 		} else if fault.How == allreduce.HowCut {

@@ -110,8 +110,7 @@ func (g *generation) openLinks(
 	both.Go(func() error { <-accepted; return watchLink(ctx, prev, from, dialled) })
 	if err := both.Wait(); err != nil {
 		if g.ctx.Err() != nil {
-			// This member was told to leave. A neighbour that heard itself blamed would report that
-			// it cannot train the job.
+			// This member was told to leave, so no neighbour is to blame.
 			err = context.Cause(g.ctx)
 		}
 		for _, l := range []allreduce.Link{next, prev} {

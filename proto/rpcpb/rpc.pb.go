@@ -1769,7 +1769,10 @@ type Holding struct {
 	Doubted []int32 `protobuf:"varint,12,rep,packed,name=doubted,proto3" json:"doubted,omitempty"` // ranks whose state the worker knows to be wrong, or in dispute
 	// The digest that the worker gave to a comparison whose result it has missed. Other members may
 	// know the result.
-	OpenDigest    string `protobuf:"bytes,13,opt,name=open_digest,json=openDigest,proto3" json:"open_digest,omitempty"`
+	OpenDigest string `protobuf:"bytes,13,opt,name=open_digest,json=openDigest,proto3" json:"open_digest,omitempty"`
+	// The worker has not seen the fault itself, but has heard of it from a neighbour. If it is the
+	// culprit, it may still be able to train the job. Never set before version 0.11.
+	Relayed       bool `protobuf:"varint,14,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1893,6 +1896,13 @@ func (x *Holding) GetOpenDigest() string {
 		return x.OpenDigest
 	}
 	return ""
+}
+
+func (x *Holding) GetRelayed() bool {
+	if x != nil {
+		return x.Relayed
+	}
+	return false
 }
 
 // Heartbeat shows that the worker makes progress if count has changed. The leader answers with the
@@ -3983,7 +3993,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bJ\x04\b\t\x10\n" +
-	"R\x06labelsR\bdraining\"\x84\x03\n" +
+	"R\x06labelsR\bdraining\"\x9e\x03\n" +
 	"\aHolding\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4001,7 +4011,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06digest\x18\v \x01(\tR\x06digest\x12\x18\n" +
 	"\adoubted\x18\f \x03(\x05R\adoubted\x12\x1f\n" +
 	"\vopen_digest\x18\r \x01(\tR\n" +
-	"openDigest\"r\n" +
+	"openDigest\x12\x18\n" +
+	"\arelayed\x18\x0e \x01(\bR\arelayed\"r\n" +
 	"\tHeartbeat\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12+\n" +
 	"\x04load\x18\x02 \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\x12\"\n" +
