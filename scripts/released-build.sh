@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-a2736fc41051d2dddb2cf45de6763425636de25f}
+commit=${1:-277d312f9daa20a37401539a30a12dfd2c04f49c}
 name=${commit:0:8}
 binary=$(realpath -m .cache)/ringleader-$name
 
