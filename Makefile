@@ -110,9 +110,21 @@ test-numpy: deps ## the part of test that tests the Python code without PyTorch 
 # .ci/suites lists the parts, and the nightly workflow also has the others.
 OTHER_SUITES := test-versions test-libraries test-latest test-onnx test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
 
+ALL_SUITES := test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
+ALL_SUITES += test-runs test-reads test-trainers test-arguments test-pretrained test-draws test-cuts test-breaks test-asan
+
+# These variables change what a suite checks, so a pass counts only for the same values.
+SUITE_VARIABLES := FAULTS SEED CUT_EVERY CLUSTERS SEQUENCES REAL_SEQUENCES FAIL_EVERY DRAWS FIRST_DRAW GOTEST PYTEST_ADDOPTS
+SUITE_VARIABLES += RINGLEADER_PYTHON RINGLEADER_TORCH RINGLEADER_RELEASED
+
+.PHONY: $(ALL_SUITES:%=resume-%)
+resume-%: export SUITE_SETTINGS = $(foreach name,$(SUITE_VARIABLES),$(name)=$($(name)))
+$(ALL_SUITES:%=resume-%): resume-%: build
+	@.ci/resume run $*
+
 .PHONY: test-all
-test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
-test-all: test-runs test-reads test-trainers test-arguments test-pretrained test-draws test-cuts test-breaks test-asan ## run each suite that needs neither root nor a download beyond PyTorch, MinIO, Chromium and nvcc
+test-all: $(ALL_SUITES:%=resume-%) ## run the suites for a release, except those that have already passed on this commit
+	@.ci/resume sum $(ALL_SUITES)
 	@echo "Passed. These suites need root or a large download, and have not run: $(OTHER_SUITES)."
 
 pythons   = $(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh)

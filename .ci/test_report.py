@@ -81,7 +81,7 @@ def test_each_promise_must_have_passed(tmp_path: Path, outcome: str, status: int
 
 
 def list_parts() -> set[str]:
-    parts = " ".join(re.findall(r"(?m)^test-all:([^#\n]*)", MAKEFILE)).split()
+    parts = " ".join(re.findall(r"(?m)^ALL_SUITES [:+]=(.*)", MAKEFILE)).split()
     return set(parts) - {"test-numpy"}  # make test has it
 
 
