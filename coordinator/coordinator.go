@@ -64,7 +64,10 @@ func Start(cfg Config) (*Coordinator, error) {
 	c.candidates.asked, c.moved.byID = map[string]time.Time{}, map[string]notedAddress{}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	if err := c.startParts(); err != nil {
-		return nil, fmt.Errorf("start coordinator: %w", errors.Join(err, c.Close()))
+		if closed := c.Close(); !errors.Is(closed, err) { // Close repeats a fatal error
+			err = errors.Join(err, closed)
+		}
+		return nil, fmt.Errorf("start coordinator: %w", err)
 	}
 	return c, nil
 }
@@ -93,17 +96,21 @@ func (c *Coordinator) startParts() error {
 	c.net = newTransport(streams{Listener: c.gate.Listener(identity.Raft), who: who, dial: c.cfg.Dial},
 		&c.moved, 5*c.cfg.Raft.Heartbeat, logger)
 	c.fsm = newFSM(c.changed, c.cancel)
+	guarded := &termGuard{checkedLog: checkedLog{c.disk.log}}
 	// Raft reads the newest entry before each message to a follower.
-	entries, err := raft.NewLogCache(cachedEntries, checkedLog{c.disk.log})
+	entries, err := raft.NewLogCache(cachedEntries, guarded)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	err = catchDamage(c.cfg.Dir, func() (err error) {
-		c.raft, err = raft.NewRaft(c.raftConfig(logger), c.fsm, entries, c.disk.log, c.disk.snapshots, c.net)
+		c.raft, err = raft.NewRaft(c.raftConfig(logger), c.fsm, entries, guarded, c.disk.snapshots, c.net)
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("start raft in %s: %w", c.cfg.Dir, err)
+	}
+	if err := guarded.findFailure(); err != nil {
+		return err
 	}
 	c.ask, err = client.Dial(c.otherAddresses(), who, client.Options{Dialer: c.cfg.Dial, Attempt: time.Second})
 	if err != nil {

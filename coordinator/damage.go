@@ -14,7 +14,8 @@ import (
 // have acknowledged it, so the node must not vote.
 var errPartLost = errors.New("part of the directory was lost. " +
 	"If the other coordinators have a leader, move the directory aside, and start this one again with --peers to join them. " +
-	`Otherwise keep it, and save its jobs with "ringleader coordinator backup FILE --data-dir DIR" for "ringleader coordinator restore"`)
+	`Otherwise keep it, and save its jobs with "ringleader coordinator backup FILE --data-dir DIR" for "ringleader coordinator restore". ` +
+	"That backup needs --salvage if entries are missing, as they can be in a copy of a running coordinator's directory")
 
 // describeDamage returns an errPartLost that names a file and what is wrong with it.
 func describeDamage(path, format string, args ...any) error {
@@ -48,11 +49,7 @@ func catchDamage(path string, read func() error) (err error) {
 	previous := debug.SetPanicOnFault(true)
 	defer debug.SetPanicOnFault(previous)
 	defer func() {
-		cause := recover()
-		// Raft panics if it cannot write its term, and keeps only the text of the system's error.
-		if strings.HasPrefix(fmt.Sprint(cause), "failed to save current term") {
-			err = fmt.Errorf("cannot write to %s; keep the directory, and check the disk and its quota (%v)", path, cause)
-		} else if cause != nil {
+		if cause := recover(); cause != nil {
 			err = describeDamage(path, "is damaged (%v)", cause)
 		}
 	}()

@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 )
@@ -97,11 +96,9 @@ func (d *disk) openParts(v *inventory, logger hclog.Logger, o diskOptions) (err 
 	if d.log, err = openLog(filepath.Join(v.dir, logFolder), d.witness, logger, o); err != nil {
 		return err
 	}
-	files, err := raft.NewFileSnapshotStoreWithLogger(v.dir, keptSnapshots, logger)
-	if err != nil {
+	if d.snapshots, err = openSnapshots(v.dir, d.witness, logger); err != nil {
 		return err
 	}
-	d.snapshots = &snapshotStore{FileSnapshotStore: files, dir: v.dir, witness: d.witness}
 
 	var now testimony
 	if v.database != nil {

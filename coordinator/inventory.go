@@ -195,6 +195,12 @@ func (v *inventory) checkCoverage() error {
 		tail, _ := v.findSegment(listed[len(listed)-1])
 		cause = tail.path + " is missing or damaged"
 	}
+	// A tool that copies one file after the other may read the witness later than the log.
+	if v.witnessed != nil && v.witnessed.Index > end {
+		return describeDamage(filepath.Join(v.dir, witnessFile),
+			"records entry %d, but the log ends at entry %d. Either the directory was copied while its coordinator ran, or %s",
+			v.witnessed.Index, end, cause)
+	}
 	return fmt.Errorf("%s, so the log ends at entry %d, but entry %d was stored: %w", cause, end, reached, errPartLost)
 }
 

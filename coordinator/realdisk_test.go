@@ -15,11 +15,15 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// These tests run a coordinator on an ext4 file system of their own, and so need root.
+// These tests run a coordinator on a file system of their own, and so need root.
 
 // testOnDisk runs a test with a stopped cluster of one node, whose directory is on such a disk.
 func testOnDisk(t *testing.T, f func(t *testing.T, c *cluster, disk *powercut.Disk)) {
-	disk := powercut.NewDisk(t)
+	testOnDiskOf(t, "ext4", f)
+}
+
+func testOnDiskOf(t *testing.T, kind string, f func(t *testing.T, c *cluster, disk *powercut.Disk)) {
+	disk := powercut.NewDiskOf(t, kind)
 	onDisk := func(cfg *Config) {
 		cfg.Dir = filepath.Join(disk.Dir, "node")
 		cfg.Raft.Snapshot = 6
@@ -102,6 +106,62 @@ func TestFullDisk(t *testing.T) {
 		if witnessed, err := readWitness(dir); err != nil || witnessed == nil || witnessed.Index < c.nodes[addr].fsm.View().Index {
 			t.Errorf("the witness has not caught up: %v, %v", witnessed, err)
 		}
+	})
+}
+
+// TestFullXFS: a node restarts from its snapshot although it cannot create even an empty file, and
+// takes snapshots again once there is room.
+func TestFullXFS(t *testing.T) {
+	slowtest.Mark(t)
+	testOnDiskOf(t, "xfs", func(t *testing.T, c *cluster, disk *powercut.Disk) {
+		addr := c.peers[0]
+		c.startNode(addr)
+		c.submitJob("before", newSpec(t, nil))
+		if err := c.nodes[addr].raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		c.stopNode(addr)
+		free := disk.Fill(t)
+		if err := os.WriteFile(filepath.Join(disk.Dir, "empty"), nil, 0o600); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("an empty file: %v; expected a full disk", err)
+		}
+		c.startNode(addr)
+		c.submitJob("full", newSpec(t, nil))
+		free()
+		if err := c.nodes[addr].raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		c.stopNode(addr)
+		c.startNode(addr)
+		c.wantJobCount(2)
+	})
+}
+
+// TestFullBtrfs: Btrfs needs free space even to overwrite a file. A node that cannot store its next
+// term stops and names the disk, and it has lost nothing once there is room.
+func TestFullBtrfs(t *testing.T) {
+	slowtest.Mark(t)
+	testOnDiskOf(t, "btrfs", func(t *testing.T, c *cluster, disk *powercut.Disk) {
+		cfg := c.nodeConfig(c.peers[0])
+		c.startNode(cfg.Bind)
+		c.submitJob("before", newSpec(t, nil))
+		c.stopNode(cfg.Bind)
+		node, err := Start(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		free := disk.Fill(t) // the simulated clock stands still, so the election comes afterwards
+		select {
+		case <-node.Done():
+		case <-time.After(time.Minute):
+		}
+		if err := node.Close(); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "the disk of "+cfg.Dir) {
+			t.Errorf("the node ends with %v; expected its full disk", err)
+		}
+		free()
+		c.startNode(cfg.Bind)
+		c.submitJob("after", newSpec(t, nil))
+		c.wantJobCount(2)
 	})
 }
 

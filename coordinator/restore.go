@@ -111,11 +111,10 @@ func writeFirstSnapshot(dir string, view state.View) error {
 	first := ballot{ID: rand.Text(), Term: uint64(time.Now().Unix())}
 	w := &witness{path: filepath.Join(dir, witnessFile), afterWrite: func() {}, now: testimony{ballot: first}}
 	defer w.close() // each write is synced
-	files, err := raft.NewFileSnapshotStoreWithLogger(dir, keptSnapshots, hclog.NewNullLogger())
+	snapshots, err := openSnapshots(dir, w, hclog.NewNullLogger())
 	if err != nil {
 		return err
 	}
-	snapshots := &snapshotStore{FileSnapshotStore: files, dir: dir, witness: w}
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(first.ID), Address: unknownAddress}}}
 	_, encoder := raft.NewInmemTransport("")
 	sink, err := snapshots.Create(1, max(1, view.Index), first.Term, only, 1, encoder)

@@ -8,12 +8,16 @@ import (
 	"fmt"
 	"hash/crc32"
 	"hash/crc64"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 )
@@ -54,6 +58,7 @@ func compareSnapshots(a, b snapshotName) int {
 type snapshotFolder struct {
 	snapshotName
 	path   string
+	meta   raft.SnapshotMeta
 	crc    uint32 // of its description
 	damage string // names a file, and what is wrong with it; empty: the snapshot is intact
 }
@@ -82,7 +87,7 @@ func listSnapshots(dir string, witnessed *testimony) ([]*snapshotFolder, error) 
 	return folders, nil
 }
 
-// verify sets crc and damage.
+// verify sets meta, crc and damage.
 func (f *snapshotFolder) verify(witnessed *testimony) error {
 	descriptionPath := filepath.Join(f.path, snapshotDescription)
 	text, _, err := readSurvivingBytes(descriptionPath)
@@ -101,6 +106,7 @@ func (f *snapshotFolder) verify(witnessed *testimony) error {
 		f.damage = descriptionPath + " is missing or damaged"
 		return nil
 	}
+	f.meta = description.SnapshotMeta
 	contentPath := filepath.Join(f.path, snapshotContent)
 	content, _, err := readSurvivingBytes(contentPath)
 	if err != nil {
@@ -116,24 +122,68 @@ func (f *snapshotFolder) verify(witnessed *testimony) error {
 
 // snapshotStore is Raft's store of snapshots. It records each new snapshot in the witness, because
 // a follower acknowledges the entries of a snapshot that the leader has sent.
+//
+// raft.FileSnapshotStore only writes the snapshots. Opening it creates a file, which a full XFS
+// refuses, and a node must be able to start on a full disk.
 type snapshotStore struct {
-	*raft.FileSnapshotStore
 	dir     string // of the node
 	witness *witness
+	logger  hclog.Logger
+	opening sync.Mutex // each raft.FileSnapshotStore creates and removes the same file
+}
+
+func openSnapshots(dir string, w *witness, logger hclog.Logger) (*snapshotStore, error) {
+	folder := filepath.Join(dir, snapshotsFolder)
+	if err := atomicfile.MkdirAll(folder, 0o755); err != nil {
+		return nil, err
+	}
+	if err := unix.Faccessat(unix.AT_FDCWD, folder, unix.W_OK, unix.AT_EACCESS); err != nil {
+		return nil, fmt.Errorf("write to %s: %w", folder, err)
+	}
+	return &snapshotStore{dir: dir, witness: w, logger: logger}, nil
 }
 
 // List implements raft.SnapshotStore. It returns only the newest snapshot. Raft would otherwise
 // fall back to an older one without checking that the log has the entries in between.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	all, err := s.FileSnapshotStore.List()
-	return all[:min(1, len(all))], err
+	all, err := listSnapshots(s.dir, nil)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	if all[0].damage != "" {
+		return nil, errors.New(all[0].damage)
+	}
+	return []*raft.SnapshotMeta{&all[0].meta}, nil
+}
+
+// Open implements raft.SnapshotStore.
+func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	name, _ := parseSnapshotName(id) // verify refuses an invalid one
+	f := &snapshotFolder{snapshotName: name, path: filepath.Join(s.dir, snapshotsFolder, id)}
+	if err := f.verify(nil); err != nil {
+		return nil, nil, err
+	}
+	if f.damage != "" {
+		return nil, nil, errors.New(f.damage)
+	}
+	content, err := os.Open(filepath.Join(f.path, snapshotContent))
+	if err != nil {
+		return nil, nil, err
+	}
+	return &f.meta, content, nil
 }
 
 // Create implements raft.SnapshotStore.
 func (s *snapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport,
 ) (raft.SnapshotSink, error) {
-	sink, err := s.FileSnapshotStore.Create(version, index, term, members, membersIndex, t)
+	s.opening.Lock()
+	files, err := raft.NewFileSnapshotStoreWithLogger(s.dir, keptSnapshots, s.logger)
+	s.opening.Unlock()
+	if err != nil {
+		return nil, explainByDisk(s.dir, err)
+	}
+	sink, err := files.Create(version, index, term, members, membersIndex, t)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ runs:
     - shell: bash
       run: |
         apt-get update -q
-        apt-get install -y -q --no-install-recommends bzip2 iproute2 jq python3-pip python3-venv unzip xz-utils zstd
+        apt-get install -y -q --no-install-recommends btrfs-progs bzip2 iproute2 jq python3-pip python3-venv unzip xfsprogs xz-utils zstd
         cache=/var/cache/ringleader-ci
         install -d -m 755 $cache
         ln -s $cache .cache

@@ -17,8 +17,26 @@ type Disk struct {
 	image string
 }
 
-// NewDisk mounts a new file system. It skips the test if this process may not mount one.
+// fileSystems has the size and the mount options of each kind of disk.
+var fileSystems = map[string]struct {
+	size    int64
+	options string
+}{
+	// Without these options, the kernel writes renamed files automatically, and all data every 5
+	// seconds.
+	"ext4":  {256 << 20, "noauto_da_alloc,commit=900"},
+	"xfs":   {300 << 20, "defaults"},
+	"btrfs": {256 << 20, "defaults"},
+}
+
+// NewDisk mounts a new ext4 file system. It skips the test if this process may not mount one.
 func NewDisk(t *testing.T) *Disk {
+	t.Helper()
+	return NewDiskOf(t, "ext4")
+}
+
+// NewDiskOf is NewDisk for "ext4", "xfs" or "btrfs". Only ext4 supports Cut.
+func NewDiskOf(t *testing.T, kind string) *Disk {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a file system needs root")
@@ -29,15 +47,13 @@ func NewDisk(t *testing.T) *Disk {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if err := f.Truncate(256 << 20); err != nil {
+	if err := f.Truncate(fileSystems[kind].size); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("mkfs.ext4", "-q", "-F", d.image).CombinedOutput(); err != nil {
-		t.Skipf("no ext4 file system can be made here: %v: %s", err, out)
+	if out, err := exec.Command("mkfs."+kind, "-q", d.image).CombinedOutput(); err != nil {
+		t.Skipf("no %s file system can be made here: %v: %s", kind, err, out)
 	}
-	// Without these options, the kernel writes renamed files automatically, and all data every 5
-	// seconds.
-	d.Dir = mountImage(t, d.image, "noauto_da_alloc,commit=900")
+	d.Dir = mountImage(t, d.image, fileSystems[kind].options)
 	return d
 }
 
@@ -86,7 +102,7 @@ func (d *Disk) Fill(t *testing.T) (free func()) {
 func mountImage(t *testing.T, image, options string) string {
 	t.Helper()
 	dir := t.TempDir()
-	if out, err := exec.Command("mount", "-t", "ext4", "-o", "loop,"+options, image, dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("mount", "-o", "loop,"+options, image, dir).CombinedOutput(); err != nil {
 		t.Skipf("no image can be mounted here: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
