@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -21,7 +21,7 @@ func (s *Submitter) needsNativeHost(ctx context.Context, key string, w job.What)
 		return false // the submission reports the error
 	}
 	info, err := cl.Cluster(ctx)
-	return err == nil && info.LogVersion < state.HostsVersion
+	return err == nil && info.LogVersion < release.ProgramHosts.LogVersion()
 }
 
 // mayMissRun tells whether a new job's store may have a run that only workers can see. That run

@@ -14,11 +14,11 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -160,7 +160,7 @@ func (s *Submitter) sendJob(ctx context.Context, request *preparedJob) (*Submitt
 	}
 	s.warnOfDataFiles(ctx, cl, j)
 	if request.namesStore && j.Progress == nil && len(j.Checkpoints) == 0 {
-		if info, err := cl.Cluster(ctx); err == nil && info.LogVersion < state.StartsVersion && !request.Start.Continues {
+		if info, err := cl.Cluster(ctx); err == nil && info.LogVersion < release.ContinuedStarts.LogVersion() && !request.Start.Continues {
 			fmt.Fprintln(s.Warn, history.StartsBlindly("the leader").Text)
 		}
 	}

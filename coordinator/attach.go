@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -19,6 +20,24 @@ import (
 type attaching struct {
 	sess *session
 	reg  *rpcpb.Register
+}
+
+// readLevel returns the level of a worker. For a release that sends none, it returns the oldest
+// level that has the worker's flags.
+func readLevel(reg *rpcpb.Register) release.Level {
+	switch {
+	case reg.Level > 0:
+		return release.Level(reg.Level)
+	case reg.Knows011:
+		return release.V011
+	case reg.Knows09:
+		return release.V09
+	case reg.Probes:
+		return release.V08
+	case reg.Forks:
+		return release.V05
+	}
+	return release.V01
 }
 
 // attachWorker accepts a worker's stream. The registration waits for the end of the present batch
@@ -96,9 +115,9 @@ func (l *leadership) finishAttach(a attaching) error {
 	}
 	w := schedule.Worker{
 		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
-		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg), Probes: a.reg.Probes,
+		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg),
 		IdleLimit:    time.Duration(a.reg.ExitWhenIdleMs) * time.Millisecond,
-		ChoosesStart: a.reg.ChoosesStart, Knows09: a.reg.Knows09, Knows011: a.reg.Knows011, KnowsGRPCRing: a.reg.KnowsRingGrpc,
+		ChoosesStart: a.reg.ChoosesStart, Level: a.sess.level, Probes: a.sess.level >= release.PathProbes,
 	}
 	if h != nil && !isLost {
 		w.Holding = scheduledHolding(h, now)

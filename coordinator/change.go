@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -34,7 +35,7 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if err := s.c.requireLogVersion(ctx, changesVersion); err != nil {
+	if err := s.c.requireLevel(ctx, release.Changes); err != nil {
 		return nil, err
 	}
 	for {
@@ -134,35 +135,4 @@ func keepLiveFields(spec job.Spec, assignments []string) (live []string, err err
 		}
 	}
 	return live, nil
-}
-
-// logVersion counts the extensions of the log that an earlier version would ignore.
-const (
-	changesVersion  = 1 // JobChanged, QueueChanged
-	replacesVersion = 2 // JobSubmitted.replaces, Demand.fork
-	upkeepVersion   = 3 // UpkeepBegan and what follows it
-	ownersVersion   = 3 // JobSubmitted.own_key
-	lockOutVersion  = 3 // TokenRevoked.whole_name
-	secretsVersion  = 4 // SecretChanged
-	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept, Demand.keep_extremes
-	inheritVersion  = 6 // Demand.inherits
-	retireVersion   = 8 // RetentionApplied
-	jobs09Version   = 8 // Demand.needs09
-	logVersion      = state.HostsVersion
-)
-
-// requireLogVersion returns an error if another coordinator is of a version that would ignore newer
-// kinds of log entries. Its state would then differ from ours for ever. A coordinator that does not
-// answer is being replaced, or reads the entries later.
-func (c *Coordinator) requireLogVersion(ctx context.Context, needed int32) error {
-	for _, n := range c.members() {
-		if string(n.ID) == c.disk.id {
-			continue
-		}
-		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err == nil && r.LogVersion < needed {
-			return status.Errorf(codes.FailedPrecondition,
-				"coordinator %s is of an earlier version, which would ignore the change; replace it first", n.Address)
-		}
-	}
-	return nil
 }

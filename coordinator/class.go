@@ -7,6 +7,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/numerics"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -41,7 +42,7 @@ func (l *leadership) allowsMove(ctx context.Context, j *logpb.Job) bool {
 	}
 	select {
 	case yes := <-lacks:
-		return yes && l.c.requireLogVersion(ctx, state.ClassesVersion) == nil
+		return yes && l.c.requireLevel(ctx, release.ClassMoves) == nil
 	case <-l.done:
 	case <-ctx.Done():
 	}

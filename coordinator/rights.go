@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -91,7 +92,7 @@ func (c *Coordinator) renewRights(ctx context.Context, j *logpb.Job, d *logpb.De
 	if err := c.checkSecrets(j.Owner, d); err != nil || dry {
 		return err
 	}
-	if err := c.requireLogVersion(ctx, keepVersion); err != nil {
+	if err := c.requireLevel(ctx, release.RenewedRights); err != nil {
 		v := c.fsm.View()
 		if len(d.Secrets) == 0 || findSecretsQueue(v, j.Owner, d) == findSecretsQueue(v, j.Owner, j.Demand) {
 			return nil // during an upgrade the job keeps its rights, which open no other secrets

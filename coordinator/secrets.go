@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -34,7 +35,7 @@ func (s *secretService) SetSecret(ctx context.Context, req *rpcpb.SetSecretReque
 	if err := job.CheckSecretValue(req.Value); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "the value %v", err)
 	}
-	if err := c.requireLogVersion(ctx, secretsVersion); err != nil {
+	if err := c.requireLevel(ctx, release.Secrets); err != nil {
 		return nil, err
 	}
 	sealer, now := c.cfg.Keys.Sealer(), c.cfg.Now().UnixMilli()

@@ -18,6 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -142,7 +143,7 @@ func (c *Coordinator) admitControl(ctx context.Context, j *logpb.Job, action rpc
 		}
 		return c.admitResumption(ctx, j)
 	case rpcpb.JobAction_JOB_ACTION_KEEP, rpcpb.JobAction_JOB_ACTION_UNKEEP:
-		return c.requireLogVersion(ctx, keepVersion)
+		return c.requireLevel(ctx, release.KeptJobs)
 	}
 	return nil
 }
@@ -224,7 +225,7 @@ func (s *service) Cluster(ctx context.Context, req *rpcpb.ClusterRequest) (*rpcp
 	servers := s.c.members()
 	out := &rpcpb.ClusterResponse{
 		LeaderId: string(id), LeaderAddress: string(addr), SelfId: s.c.disk.id, Member: len(servers) > 0,
-		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: logVersion,
+		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: release.Own.LogVersion(),
 		RingClear: new(s.c.cfg.Policy.ClearRing), KeepEndedMs: new(s.c.cfg.KeepEnded.Milliseconds()), NowMs: s.c.cfg.Now().UnixMilli(),
 		Stores: new(strings.ToValidUTF8(s.c.cfg.Stores, "?")), RaftHeartbeatMs: new(s.c.cfg.Raft.Heartbeat.Milliseconds()),
 		RingGrpc: new(s.c.cfg.Policy.GRPCRing),

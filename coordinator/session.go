@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -31,7 +32,7 @@ type session struct {
 
 	closed atomic.Bool // the worker has ended the stream in order
 
-	forks bool // see Register
+	level release.Level
 
 	// The fields below belong to the leader's loop.
 	asked    changeKey // last Change
@@ -54,7 +55,7 @@ const maxOut = 64
 
 func newSession(reg *rpcpb.Register) *session {
 	s := &session{
-		id: reg.WorkerId, version: state.BoundText(reg.Version), forks: reg.Forks,
+		id: reg.WorkerId, version: state.BoundText(reg.Version), level: readLevel(reg),
 		out: make(chan *rpcpb.AttachResponse, maxOut), over: make(chan struct{}),
 	}
 	if reg.Programs || reg.NoPrograms {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -31,7 +32,7 @@ func readSpec(text []byte, unpinned bool) (job.Spec, error) {
 // demandOf returns the part of a job's spec that the scheduler and the state need.
 func demandOf(s *job.Spec) *logpb.Demand {
 	w := s.How.Workers
-	return &logpb.Demand{
+	d := &logpb.Demand{
 		Name: s.Name, JobDigest: s.What.Digest().String(), Store: s.How.Store, Device: s.How.Device,
 		Mixed:  s.What.Mixed == "allow",
 		Shards: int32(s.What.Shards), MinWorkers: int32(w.Min), MaxWorkers: int32(w.Max),
@@ -42,25 +43,8 @@ func demandOf(s *job.Spec) *logpb.Demand {
 		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
 		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
 		Where: s.How.Where.Map(), Program: s.What.HasProgram(), Builds: s.What.Program.Environment != "",
-		Secrets: s.How.Secrets.List(), Precision: s.What.Precision, Needs09: findSettingOf09(s), Needs011: findSettingOf011(s),
+		Secrets: s.How.Secrets.List(), Precision: s.What.Precision,
 	}
-}
-
-// findSettingOf011 returns a setting that versions before 0.11 cannot read, or "".
-func findSettingOf011(s *job.Spec) string {
-	if host := s.What.Program.Host; host != "" {
-		return "what.program.host: " + host
-	}
-	return ""
-}
-
-// findSettingOf09 returns a setting that versions before 0.9 cannot read, or "".
-func findSettingOf09(s *job.Spec) string {
-	switch {
-	case s.What.Reduction == "exact24":
-		return "what.reduction: exact24"
-	case s.How.Update != "":
-		return "how.update: " + s.How.Update
-	}
-	return ""
+	release.RecordNeed(d, s)
+	return d
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -33,7 +34,7 @@ func (n *submission) nameSources() (resume, start string) {
 func (n *submission) describeStart(ctx context.Context) *logpb.Start {
 	ctx, cancel := context.WithTimeout(ctx, versionLimit)
 	defer cancel()
-	if n.view.LogVersion() < state.StartsVersion && n.l.c.requireLogVersion(ctx, state.StartsVersion) != nil {
+	if !n.l.c.hasAgreedOn(release.ContinuedStarts) && n.l.c.requireLevel(ctx, release.ContinuedStarts) != nil {
 		return nil
 	}
 	if n.Local {

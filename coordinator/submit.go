@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/hostprobe"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -125,7 +126,7 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 		return nil, nil, err
 	}
 	replaces := ""
-	if n.mayReopen(old) && !n.reopens(old) && n.l.c.requireLogVersion(ctx, replacesVersion) == nil {
+	if n.mayReopen(old) && !n.reopens(old) && n.l.c.requireLevel(ctx, release.ReplacedKeys) == nil {
 		old, replaces = nil, old.Id
 	}
 	c, spec, err := n.describe(old)
@@ -140,7 +141,7 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 		return c, old, err
 	}
 	if c.Replaces = replaces; replaces == "" && n.view.JobByKey(n.Key) != nil {
-		if c.OwnKey = true; n.l.c.requireLogVersion(ctx, ownersVersion) != nil {
+		if c.OwnKey = true; n.l.c.requireLevel(ctx, release.OwnKeys) != nil {
 			return nil, nil, fmt.Errorf("submit under key %q: %w: it is the key of another person's job, "+
 				"and a coordinator is of an earlier version, in which people share their keys", n.Key, state.ErrExists)
 		}
@@ -148,11 +149,11 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 	if err := n.checkNewSettings(ctx, c.Demand); err != nil {
 		return nil, nil, err
 	}
-	c.Demand.KeepExtremes = spec.GuessesBest() && (c.Demand.KeepBest == 0 || n.l.c.requireLogVersion(ctx, keepVersion) == nil)
+	c.Demand.KeepExtremes = spec.GuessesBest() && (c.Demand.KeepBest == 0 || n.l.c.requireLevel(ctx, release.KeptExtremes) == nil)
 	if spec.What.HasProgram() || spec.How.Evaluate.Every > 0 { // other jobs have no scores
 		asking, cancel := context.WithTimeout(ctx, versionLimit)
 		defer cancel()
-		c.Demand.Inherits = n.l.c.requireLogVersion(asking, inheritVersion) == nil
+		c.Demand.Inherits = n.l.c.requireLevel(asking, release.Inheritance) == nil
 	}
 	c.Start = n.describeStart(ctx)
 	if err := n.admitPlaces(ctx, c, &spec); err != nil {
@@ -163,23 +164,16 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 
 // checkNewSettings refuses a job that another coordinator could not read if it became the leader.
 func (n *submission) checkNewSettings(ctx context.Context, d *logpb.Demand) error {
-	if err := n.checkSetting(ctx, d.Needs09, jobs09Version, "0.9"); err != nil {
-		return err
-	}
-	return n.checkSetting(ctx, d.Needs011, state.HostsVersion, "0.11")
-}
-
-// checkSetting is checkNewSettings for a setting of one release, as "FIELD: VALUE", or for none.
-func (n *submission) checkSetting(ctx context.Context, setting string, version int32, release string) error {
-	if setting == "" || n.view.LogVersion() >= version {
+	need := release.ReadNeed(d)
+	if n.l.c.hasAgreedOn(need.Level) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionLimit)
 	defer cancel()
-	if n.l.c.requireLogVersion(ctx, version) != nil {
-		field, value, _ := strings.Cut(setting, ": ")
+	if n.l.c.requireLevel(ctx, need.Level) != nil {
+		field, value, _ := strings.Cut(need.Setting, ": ")
 		return status.Errorf(codes.FailedPrecondition,
-			"%s is %q, which needs version %s or later on all coordinators; finish the upgrade, or drop this setting", field, value, release)
+			"%s is %q, which needs version %s or later on all coordinators; finish the upgrade, or drop this setting", field, value, need.Level)
 	}
 	return nil
 }

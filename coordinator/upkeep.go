@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -59,7 +60,7 @@ func (c *Coordinator) beginUpkeep(ctx context.Context) error {
 	if c.fsm.View().HasUpkeep() {
 		return nil
 	}
-	if address := c.findLaggard(ctx, upkeepVersion); address != "" {
+	if address := c.findLaggard(ctx, release.Upkeep.LogVersion()); address != "" {
 		return status.Errorf(codes.FailedPrecondition,
 			"coordinator %s does not answer or is of an earlier version; usage and deletion begin when all are upgraded", address)
 	}
@@ -67,27 +68,4 @@ func (c *Coordinator) beginUpkeep(ctx context.Context) error {
 		return grpcError(err)
 	}
 	return nil
-}
-
-// agreeOnVersion proposes VersionAgreed as soon as all coordinators read this version of the log.
-func (c *Coordinator) agreeOnVersion(ctx context.Context) error {
-	if c.fsm.View().LogVersion() >= logVersion || c.findLaggard(ctx, logVersion) != "" {
-		return nil
-	}
-	_, err := c.proposeOne(&logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: &logpb.VersionAgreed{LogVersion: logVersion}}})
-	return err
-}
-
-// findLaggard returns the address of a coordinator that does not answer or does not read a version
-// of the log, or an empty text.
-func (c *Coordinator) findLaggard(ctx context.Context, version int32) string {
-	for _, n := range c.members() {
-		if string(n.ID) == c.disk.id {
-			continue
-		}
-		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err != nil || r.LogVersion < version {
-			return string(n.Address)
-		}
-	}
-	return ""
 }

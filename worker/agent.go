@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
@@ -364,6 +365,7 @@ func (a *agent) registration() *rpcpb.Register {
 		Host:           a.cfg.Host,
 		Device:         a.cfg.Device.Name(),
 		NumericsClass:  a.cfg.Device.Class(),
+		Level:          int32(release.Own),
 		SplitsSegments: true,
 		Probes:         true,
 		Forks:          true,

@@ -5,15 +5,14 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-)
 
-// forksVersion is the first version of the log in which unpinned jobs may be forks.
-const forksVersion = 2
+	"github.com/ringleader-dev/ringleader/internal/release"
+)
 
 // CheckForks returns an error if the leader would ignore SubmitJobRequest.fork.
 func (c *Client) CheckForks(ctx context.Context) error {
 	cluster, err := c.Cluster(ctx)
-	if err != nil || cluster.LogVersion >= forksVersion {
+	if err != nil || cluster.LogVersion >= release.UnpinnedForks.LogVersion() {
 		return err
 	}
 	text := "coordinator " + cluster.LeaderAddress + " is of an earlier version, which cannot have a worker open a fork"

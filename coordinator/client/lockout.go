@@ -6,11 +6,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
-
-// lockOutVersion is the first version of the log in which names can be locked out.
-const lockOutVersion = 3
 
 // LockOut refuses all tokens of a name, also those that are issued later, until Admit.
 func (c *Client) LockOut(ctx context.Context, name string) error {
@@ -27,7 +25,7 @@ func (c *Client) changeLockOut(ctx context.Context, what string, req *rpcpb.Revo
 	if err != nil {
 		return err
 	}
-	if cluster.LogVersion < lockOutVersion {
+	if cluster.LogVersion < release.LockOuts.LogVersion() {
 		text := "coordinator " + cluster.LeaderAddress + " is of an earlier version, which revokes only single tokens"
 		return &answerError{status.New(codes.FailedPrecondition, text), text}
 	}

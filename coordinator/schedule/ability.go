@@ -3,6 +3,7 @@ package schedule
 import (
 	"cmp"
 
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -16,22 +17,35 @@ type Limits struct {
 // ability is what a worker's registration says about the jobs that it can train.
 type ability struct {
 	noPrograms bool
-	knows09    bool
-	knows011   bool
+	level      release.Level
 	Limits
 }
 
-func (w *Worker) ability() ability { return ability{w.NoPrograms, w.Knows09, w.Knows011, w.Limits} }
+func (w *Worker) ability() ability { return ability{w.NoPrograms, w.readLevel(), w.Limits} }
+
+// readLevel returns the worker's level, also if the caller of Decide sets only the older fields.
+func (w *Worker) readLevel() release.Level {
+	switch {
+	case w.Level != release.Unknown:
+		return w.Level
+	case w.Knows011:
+		return release.V011
+	case w.Knows09:
+		return release.V09
+	case w.Attached || w.Incarnation != "":
+		return release.V01
+	}
+	return release.Unknown
+}
 
 // findObstacle returns why a worker can never train the job, or an empty text.
 func (c *claim) findObstacle(a ability) string {
+	need := release.ReadNeed(c.Demand)
 	switch {
 	case c.Demand.Program && a.noPrograms:
 		return "what.program: " + job.NoPrograms
-	case c.Demand.Needs09 != "" && !a.knows09:
-		return c.Demand.Needs09 + " needs a worker of version 0.9 or later"
-	case c.Demand.Needs011 != "" && !a.knows011:
-		return c.Demand.Needs011 + " needs a worker of version 0.11 or later"
+	case a.level.Lacks(need.Level):
+		return need.Setting + " needs a worker of version " + need.Level.String() + " or later"
 	case c.Demand.Program || a.BuiltIn == "" && a.BFloat16 == "":
 		return ""
 	}

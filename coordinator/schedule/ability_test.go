@@ -25,7 +25,7 @@ func TestObstacleOfAnEarlierJob(t *testing.T) {
 func TestNewSettingNeedsAWorkerThatKnowsIt(t *testing.T) {
 	for i := range 8 {
 		c := claim{Job: &logpb.Job{Demand: &logpb.Demand{Needs09: []string{"", "how.update: device"}[i&1], Program: i&2 != 0}}}
-		w := Worker{Knows09: i&4 != 0}
+		w := Worker{Attached: true, Knows09: i&4 != 0}
 		if got := c.findObstacle(w.ability()); (got != "") != (c.Demand.Needs09 != "" && !w.Knows09) {
 			t.Errorf("job %v, worker knows 0.9 %t: obstacle %q", c.Demand, w.Knows09, got)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -134,7 +135,7 @@ func (k *cluster) addSupply(of WorkerKind, limit int) {
 	}
 	k.settling = false
 	// New workers are of the leader's own version.
-	able := ability{knows09: true, knows011: true, noPrograms: of.NoPrograms}
+	able := ability{level: release.Own, noPrograms: of.NoPrograms}
 	k.supply = &pool{kind: kind{device: of.Device, class: of.Class}, ability: able, present: n, left: n}
 	for i := range n {
 		k.supply.free = append(k.supply.free, imaginary+strconv.Itoa(state.MaxWorkers+i))

@@ -8,6 +8,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/numerics"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -100,7 +101,7 @@ func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 // findRefusals returns why the first worker that refuses a job does so, and whether all workers do
 // that are present or were a moment ago. own reports whether one of them has a fault of its own.
 func (k *cluster) findRefusals(c *claim) (first history.Refusal, all, own bool) {
-	if len(c.excluded) == 0 && !c.Demand.Program && c.Demand.Needs09 == "" && !k.limited {
+	if len(c.excluded) == 0 && !c.Demand.Program && release.ReadNeed(c.Demand) == (release.Need{}) && !k.limited {
 		return first, false, false
 	}
 	all = true
@@ -110,7 +111,7 @@ func (k *cluster) findRefusals(c *claim) (first history.Refusal, all, own bool) 
 			if why := c.findObstacle(p.ability); why != "" {
 				x = Exclusion{Unable: why}
 			}
-			if p.expected == 0 {
+			if p.expected == 0 && !k.mayBeRebooting(c, p) {
 				continue
 			}
 			all, own = all && x.Unable != "", own || x.OwnFault
@@ -120,6 +121,13 @@ func (k *cluster) findRefusals(c *claim) (first history.Refusal, all, own bool) 
 		}
 	}
 	return first, all && first.Worker != "", own
+}
+
+// mayBeRebooting reports whether a job has waited through a change of leader, after which the
+// workers of a pool have not attached yet. Their machines may take minutes longer to boot than the
+// others, so they count until the cluster forgets them.
+func (k *cluster) mayBeRebooting(c *claim, p *pool) bool {
+	return p.level == release.Unknown && !k.loggedTime(c.SubmittedMs).After(k.v.Since)
 }
 
 func describeStart(c *claim, g *logpb.Generation, members []string) history.Start {

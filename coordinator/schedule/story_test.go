@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -276,8 +277,8 @@ func (w *world) runLine(line string) {
 		}
 		return &logpb.Demand{Name: name, Store: "mem://store", Device: cmp.Or(set["device"], old.Device, "cpu"), Shards: 12, Steps: 100, KeepCheckpoints: 3,
 			MinWorkers: int32(num("min", int64(old.MinWorkers))), MaxWorkers: int32(num("max", int64(old.MaxWorkers))), Priority: int32(num("priority", int64(old.Priority))),
-			Precision: cmp.Or(set["precision"], old.Precision),
-			Program:   old.Program || set["program"] != "", Mixed: old.Mixed || set["mixed"] != "", MaxRestarts: int32(num("restarts", int64(old.MaxRestarts))),
+			Precision: cmp.Or(set["precision"], old.Precision), MinLevel: int32(num("level", int64(old.MinLevel))),
+			Program: old.Program || set["program"] != "", Mixed: old.Mixed || set["mixed"] != "", MaxRestarts: int32(num("restarts", int64(old.MaxRestarts))),
 			Unpinned: old.Unpinned || set["unpinned"] != "", Builds: old.Builds || set["builds"] != "", Queue: cmp.Or(set["queue"], old.Queue), Where: where, Pausable: old.Pausable || set["preempt"] == "pause", TimeLimitMs: 1000 * num("limit", old.TimeLimitMs/1000)}
 	}
 	switch fields[0] {
@@ -441,6 +442,7 @@ func (w *world) attachWorker(id string, set map[string]string) {
 	if err := w.applyCommand(&logpb.Command{Command: &logpb.Command_WorkerRegistered{WorkerRegistered: &logpb.WorkerRegistered{Worker: worker}}}); err != nil {
 		w.t.Fatal(err)
 	}
+	level, _ := strconv.Atoi(set["level"]) // most stories name none
 	w.v.Workers[id] = Worker{Incarnation: worker.Incarnation, Attached: true, AttachedAt: w.now, Heard: w.now, NoPrograms: set["programs"] == "no",
-		Limits: Limits{Stated: set["release"] != "old", BuiltIn: set["builtin"], BFloat16: set["bfloat16"]}}
+		Limits: Limits{Stated: set["release"] != "old", BuiltIn: set["builtin"], BFloat16: set["bfloat16"]}, Level: release.Level(level)}
 }

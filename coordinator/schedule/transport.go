@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -16,7 +17,8 @@ func (k *cluster) chooseTransport(g *logpb.Generation) {
 	}
 	if k.policy.GRPCRing {
 		old := slices.IndexFunc(g.Members, func(m *logpb.Member) bool {
-			return !k.v.Workers[m.WorkerId].KnowsGRPCRing
+			w := k.v.Workers[m.WorkerId]
+			return w.Level < release.GRPCRing && !w.KnowsGRPCRing
 		})
 		if old < 0 {
 			g.RingGrpc = true

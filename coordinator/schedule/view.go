@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -122,17 +123,20 @@ type Worker struct {
 	PreparedShards []int32
 	Dismissed      bool // the leader has told the draining worker that its state is not needed
 
-	NoPrograms    bool   // the worker refuses jobs with a what.program
-	Limits        Limits // the built-in jobs that it cannot train
-	Probes        bool   // it can probe paths, as versions from 0.8 on can
-	OtherVersion  bool   // than the leader's
-	ChoosesStart  bool   // it can look for an earlier attempt in a job's store
-	Knows09       bool   // it reads the jobs of version 0.9
-	Knows011      bool   // it understands the job settings that version 0.11 added
-	KnowsGRPCRing bool   // it can send all gradients in gRPC streams
-	Accepted      string // the last job for which the worker has prepared without an error
+	NoPrograms   bool   // the worker refuses jobs with a what.program
+	Limits       Limits // the built-in jobs that it cannot train
+	Probes       bool   // it can probe paths, as versions from 0.8 on can
+	OtherVersion bool   // than the leader's
+	ChoosesStart bool   // it can look for an earlier attempt in a job's store
+	Accepted     string // the last job for which the worker has prepared without an error
 
 	IdleLimit time.Duration // it wants to be dismissed after this long without work; 0: never
+
+	Level release.Level // what the worker understands
+	// Callers that set no Level describe the worker with these fields.
+	Knows09       bool // it reads the jobs of version 0.9
+	Knows011      bool // it understands the job settings that version 0.11 added
+	KnowsGRPCRing bool // it can send all gradients in gRPC streams
 }
 
 // Holding describes the gang of a worker and the state that the worker holds, as the worker

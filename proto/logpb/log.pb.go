@@ -910,9 +910,13 @@ type Demand struct {
 	Needs09      string `protobuf:"bytes,94,opt,name=needs09,proto3" json:"needs09,omitempty"`     // a setting of the job that versions before 0.9 cannot read; empty: none
 	Needs011     string `protobuf:"bytes,150,opt,name=needs011,proto3" json:"needs011,omitempty"`  // the same for version 0.11
 	// Describes the arithmetic of the machine that has opened the program. No rule of the log reads it.
-	HostProbe     string `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HostProbe string `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
+	// The oldest release that can read the job (internal/release), and the setting that needs it.
+	// Leaders before version 0.12 set only needs09 and needs011.
+	MinLevel        int32  `protobuf:"varint,170,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
+	MinLevelSetting string `protobuf:"bytes,171,opt,name=min_level_setting,json=minLevelSetting,proto3" json:"min_level_setting,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Demand) Reset() {
@@ -1172,6 +1176,20 @@ func (x *Demand) GetNeeds011() string {
 func (x *Demand) GetHostProbe() string {
 	if x != nil {
 		return x.HostProbe
+	}
+	return ""
+}
+
+func (x *Demand) GetMinLevel() int32 {
+	if x != nil {
+		return x.MinLevel
+	}
+	return 0
+}
+
+func (x *Demand) GetMinLevelSetting() string {
+	if x != nil {
+		return x.MinLevelSetting
 	}
 	return ""
 }
@@ -3515,7 +3533,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
 	"\aown_key\x18\r \x01(\bR\x06ownKey\x12.\n" +
-	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xa6\b\n" +
+	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xf1\b\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3556,7 +3574,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\aneeds09\x18^ \x01(\tR\aneeds09\x12\x1b\n" +
 	"\bneeds011\x18\x96\x01 \x01(\tR\bneeds011\x12\x1e\n" +
 	"\n" +
-	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x1a8\n" +
+	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12\x1c\n" +
+	"\tmin_level\x18\xaa\x01 \x01(\x05R\bminLevel\x12+\n" +
+	"\x11min_level_setting\x18\xab\x01 \x01(\tR\x0fminLevelSetting\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -1567,8 +1567,11 @@ type Register struct {
 	KnowsRingGrpc  bool                   `protobuf:"varint,130,opt,name=knows_ring_grpc,json=knowsRingGrpc,proto3" json:"knows_ring_grpc,omitempty"`                                  // the worker knows Assign.ring_grpc
 	Gang           *Gang                  `protobuf:"bytes,140,opt,name=gang,proto3" json:"gang,omitempty"`                                                                            // of holding
 	Knows011       bool                   `protobuf:"varint,150,opt,name=knows011,proto3" json:"knows011,omitempty"`                                                                   // the worker reads the jobs of version 0.11
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The worker's release (internal/release). Before version 0.12 it is 0, and only the flags above
+	// tell. Workers keep sending them for earlier leaders.
+	Level         int32 `protobuf:"varint,170,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Register) Reset() {
@@ -1746,6 +1749,13 @@ func (x *Register) GetKnows011() bool {
 		return x.Knows011
 	}
 	return false
+}
+
+func (x *Register) GetLevel() int32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -3964,7 +3974,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
 	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoad\x12,\n" +
 	"\x04gang\x18\x82\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gangB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xc7\x06\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xde\x06\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3988,7 +3998,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\aknows09\x18^ \x01(\bR\aknows09\x12'\n" +
 	"\x0fknows_ring_grpc\x18\x82\x01 \x01(\bR\rknowsRingGrpc\x12,\n" +
 	"\x04gang\x18\x8c\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gang\x12\x1b\n" +
-	"\bknows011\x18\x96\x01 \x01(\bR\bknows011\x1a8\n" +
+	"\bknows011\x18\x96\x01 \x01(\bR\bknows011\x12\x15\n" +
+	"\x05level\x18\xaa\x01 \x01(\x05R\x05level\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

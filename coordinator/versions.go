@@ -1,0 +1,55 @@
+package coordinator
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/internal/release"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// hasAgreedOn reports whether the log records that all coordinators have a feature.
+func (c *Coordinator) hasAgreedOn(feature release.Level) bool {
+	return c.fsm.View().LogVersion() >= feature.LogVersion()
+}
+
+// requireLevel returns an error if another coordinator is too old for a feature. A coordinator that
+// does not answer is being replaced, or reads the entries later.
+func (c *Coordinator) requireLevel(ctx context.Context, feature release.Level) error {
+	for _, n := range c.members() {
+		if string(n.ID) == c.disk.id {
+			continue
+		}
+		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err == nil && r.LogVersion < feature.LogVersion() {
+			return status.Errorf(codes.FailedPrecondition,
+				"coordinator %s is of an earlier version, which would ignore the change; replace it first", n.Address)
+		}
+	}
+	return nil
+}
+
+// agreeOnVersion proposes VersionAgreed as soon as all coordinators read this version of the log.
+func (c *Coordinator) agreeOnVersion(ctx context.Context) error {
+	version := release.Own.LogVersion()
+	if c.hasAgreedOn(release.Own) || c.findLaggard(ctx, version) != "" {
+		return nil
+	}
+	_, err := c.proposeOne(&logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: &logpb.VersionAgreed{LogVersion: version}}})
+	return err
+}
+
+// findLaggard returns the address of a coordinator that does not answer or does not read a version
+// of the log, or an empty text.
+func (c *Coordinator) findLaggard(ctx context.Context, version int32) string {
+	for _, n := range c.members() {
+		if string(n.ID) == c.disk.id {
+			continue
+		}
+		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err != nil || r.LogVersion < version {
+			return string(n.Address)
+		}
+	}
+	return ""
+}
