@@ -73,6 +73,9 @@ func allocate(k *cluster) allocation {
 	for shares := slices.Clone(k.shares); ; {
 		if shares = slices.DeleteFunc(shares, func(x *share) bool { return len(x.turns) == 0 }); len(shares) == 0 {
 			a.packJobs()
+			for _, c := range k.claims {
+				a.exchangeSuspect(c)
+			}
 			return a.to
 		}
 		x, step := slices.MinFunc(shares, compareShares), 1

@@ -76,6 +76,7 @@ func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 	s.Labels, s.NoLabels, s.Class = c.zone.text, len(c.zone.pools) == 0, c.kind.class
 	s.NewClass, s.MayMove, s.HasMoved = r.findNewClass(c), c.MayMove, c.MovedAfter > 0
 	s.Refusal, _, _ = r.findRefusals(c)
+	s.Split = r.findSplitClasses(c)
 	if broken := r.listBroken(c); len(broken) > 0 {
 		s.Path = c.paths.broken[broken[0]]
 	}
@@ -169,7 +170,7 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 			causes = append(causes, history.LacksLabels(id))
 		case c.excluded[id].Unable != "":
 			causes = append(causes, history.Unable(id, c.excluded[id].Unable))
-		case r.isExcluded(c, id):
+		case r.isExcluded(c, id), slices.Contains(g.exchanged, id):
 			causes = append(causes, history.Excluded(id))
 		default:
 			causes = append(causes, history.Lost(id, r.describeLoss(g, m)))

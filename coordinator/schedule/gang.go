@@ -41,6 +41,7 @@ type gang struct {
 	survivors []string // members that go on
 	idle      []offer  // other workers in its seats, such as new processes of members
 	rejected  []string // newcomers whose join has failed
+	exchanged []string // the member that an idle worker replaces, if any (unreachable.go)
 	stranded  []string // of idle: workers that are of no use to the job
 }
 

@@ -93,6 +93,8 @@ func (r *reconciler) resumeGang(c *claim, members []string, failed bool, restart
 	switch {
 	case len(g.rejected) > 0:
 		r.out.FailedJoins[c.Id] = FailedJoin{g.rejected, g.firstLeft.Sub(r.loggedTime(g.CreatedMs))}
+	case len(g.exchanged) > 0:
+		r.out.Blamed[c.Id] = []Culprit{{Worker: g.exchanged[0], Early: true}}
 	case len(c.listCutOff()) == 0: // otherwise the probes have found the cause
 		r.out.Blamed[c.Id] = slices.DeleteFunc(g.findCulprits(failed), func(x Culprit) bool { return c.excluded[x.Worker].Unable != "" })
 	}
@@ -145,7 +147,7 @@ func (r *reconciler) chooseStorers(c *claim, holders []string) []string {
 // That is needless if the others, which go on with the job, have that state, or if the fault has
 // interrupted the gang's last step for its survivors.
 func (r *reconciler) storeCutOffState(c *claim, others []string) bool {
-	newest, holders := r.findHolders(c, c.listCutOff())
+	newest, holders := r.findHolders(c, slices.Concat(c.listCutOff(), c.gang.exchanged))
 	if newest <= c.storedStep() || newest <= max(r.newestStep(c, others), r.newestStep(c, c.gang.survivors)+1) {
 		return false
 	}

@@ -97,9 +97,12 @@ type Shortage struct {
 	OtherClasses         []string
 	OtherHost            string // the GOARCH of one of those classes, if the job began on another
 	OtherIdle            int    // free workers of the other classes
-	Refusal              Refusal
-	Path                 BrokenPath
-	Sick                 Refusal // a worker that gets no job
+
+	Split []ClassCount // workers that would suffice if they had one class
+
+	Refusal Refusal
+	Path    BrokenPath
+	Sick    Refusal // a worker that gets no job
 
 	Givers     []string // jobs that give up workers for this one
 	Resting    string   // a job that may do so later
@@ -173,6 +176,8 @@ func (s *Shortage) describeWorkers() string {
 		text += "; if no worker of its class is left, " + moves + " for good to " + s.NewClass + ", which computes other last bits"
 	} else if s.OtherHost != "" {
 		text += "; a job cannot move to " + s.OtherHost + " machines: add workers of its class, or continue it there as a new job, with job submit --resume"
+	} else if len(s.Split) > 0 {
+		text += "; " + s.describeSplit()
 	}
 	if s.NoLabels && s.Labels != "" {
 		text += "; no worker has the labels of how.where"
