@@ -16,7 +16,7 @@ type ClassCount struct {
 // describeSplit says that the workers would suffice in one class, and names the remedy.
 func (s *Shortage) describeSplit() string {
 	change := findClassRemedy(s.Split)
-	if s.Class != "" { // the reason already names the classes, and what.mixed cannot change any more
+	if s.Class != "" { // the reason already names the classes, and what.mixed is fixed
 		return "together they would suffice: add workers of the job's class" + prefixed(", or ", change)
 	}
 	var counts []string
