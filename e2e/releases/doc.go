@@ -13,11 +13,14 @@
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //
+// TestListingsOfTheLastRelease compares the output of all list and show commands of both builds.
+//
 // testdata also has the Go packages and the protocols of the last release, with which make lint
 // compares those of today.
 //
 // At a release, extend TestRecord with what the release newly stores, and run these commands on its
-// commit. Then add the commit to the list `recorded`, scripts/released-build.sh and .ci/promises.
+// commit. Then add the commit to the list `recorded`, scripts/released-build.sh and .ci/promises,
+// and empty the list `corrections`.
 //
 //	make build tools
 //	TOOLS=.cache/tools scripts/release-files.sh

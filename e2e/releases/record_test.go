@@ -42,6 +42,9 @@ type record struct {
 	// Since a2736fc4:
 	Marked   map[string]markedRun // by directory or job
 	Removals *removals
+
+	// Since 277d312f:
+	Sequels map[string][]string // what each of sequels has observed
 }
 
 // halfway is a step in the middle of an epoch.
@@ -74,6 +77,10 @@ func TestRecord(t *testing.T) {
 	s := newSite(t, *released, dir, python)
 	r := record{Class: s.describeClass(python), Digests: map[string]string{}, Printed: map[string]string{}}
 	s.copyPrograms()
+	s.recordPortableRuns()
+	s.recordDailyLogs()
+	s.recordRestoredCluster()
+	s.recordSequels(&r)
 	for name := range planeJobs {
 		s.recordRuns(&r, name, describePlaneJob(name))
 	}

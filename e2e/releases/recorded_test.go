@@ -16,7 +16,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4", "277d312f"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
@@ -49,6 +49,7 @@ func TestRecordedVersions(t *testing.T) {
 			if r.Marked != nil {
 				s.continueMarkedRuns(r)
 			}
+			s.checkSequel(r, "portable")
 		})
 		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
 			sameClass := r.TorchClass == s.describeTorchClass(python)
@@ -85,12 +86,14 @@ func TestRecordedVersions(t *testing.T) {
 			if r.Removals != nil {
 				s.keepRemovals(r)
 			}
+			s.checkSequel(r, "logs")
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
 			s.runCommand("coordinator restore backup --data-dir restored")
 			s.startCoordinator()
 			s.checkAnswers(r)
 			s.finishJobs(r, s.describeClass(python) == r.Class)
+			s.checkSequel(r, "restored")
 		})
 	}
 }

@@ -45,14 +45,19 @@ func (s *site) useLearnedScore(r *record) {
 }
 
 // recommendItems returns what a server with the recorded embeddings recommends to one user.
-func (s *site) recommendItems(model, data, embeddings string) (items []string) {
+func (s *site) recommendItems(model, data, embeddings string) []string {
+	return s.requestItems(fmt.Sprintf("%s --data %s --embeddings %s", model, data, embeddings), `{"user": "u7", "count": 5}`)
+}
+
+// requestItems starts a server, and returns the items with which it answers a request.
+func (s *site) requestItems(arguments, request string) (items []string) {
 	addresses, err := loopback.FreeAddresses(1)
 	noError(s.T, err)
-	defer s.startDaemon(fmt.Sprintf("serve %s --data %s --embeddings %s --deadline 60s --listen %s", model, data, embeddings, addresses[0]))()
+	defer s.startDaemon(fmt.Sprintf("serve %s --deadline 60s --listen %s", arguments, addresses[0]))()
 	client := http.Client{Timeout: limit, Transport: &http.Transport{DisableKeepAlives: true}}
 	var answer struct{ Items []struct{ Item string } }
 	noError(s.T, cluster.Poll(s.Context(), limit, "the server answers", func(context.Context) (bool, error) {
-		question := strings.NewReader(`{"user": "u7", "count": 5}`)
+		question := strings.NewReader(request)
 		response, err := client.Post("http://"+addresses[0]+"/v1/recommend", "application/json", question)
 		if err != nil {
 			return false, nil // it does not listen yet

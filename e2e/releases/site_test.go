@@ -33,6 +33,7 @@ type site struct {
 	binary, dir string
 	environment []string
 	prefix      []string // of each command; see moveTo
+	address     string   // set by startCoordinator
 	api, bearer string   // set by startCoordinator
 }
 
@@ -98,6 +99,7 @@ func (s *site) startCoordinator(flags ...string) (stop func()) {
 	addresses, err := loopback.FreeAddresses(2)
 	noError(s.T, err)
 	s.environment = append(s.environment, "RINGLEADER_COORDINATORS="+addresses[0])
+	s.address = addresses[0]
 	s.api = "http://" + addresses[1]
 	s.bearer = strings.TrimSpace(s.runCommand("token issue --role admin --name operator"))
 	stop = s.startDaemon(fmt.Sprintf("coordinator --data-dir coordinator --bind %s --peers %[1]s --http %s --stores %s/jobs %s",
@@ -112,6 +114,15 @@ func (s *site) startCoordinator(flags ...string) (stop func()) {
 func (s *site) startWorker(flags string, environment ...string) (stop func()) {
 	s.Helper()
 	return s.startDaemon(s.describeWorker(flags), environment...)
+}
+
+// awaitIdleWorkers waits until so many workers are idle, and have reported their load.
+func (s *site) awaitIdleWorkers(count int) {
+	s.Helper()
+	noError(s.T, cluster.Poll(s.Context(), limit, "the workers are idle", func(context.Context) (bool, error) {
+		listed, err := s.tryCommand("worker list --json")
+		return strings.Count(listed, `"state": "idle"`) == count && strings.Count(listed, `"load"`) == count, err
+	}))
 }
 
 // describeWorker returns the command line of a worker that runs programs.
