@@ -125,6 +125,8 @@ var events = []struct {
 		c.refusePuts()
 		c.isStoreFailing = true
 		c.obstacle.remove()
+		// The first failure may come after exactly a second, and must not race with a poll.
+		<-time.After(240 * time.Millisecond)
 		c.await("a failure, or an end with all stored", func(j *rpcpb.JobInfo) bool {
 			return strings.Contains(eventsOf(j), "store unavailable") || j.EndedMs > 0
 		})
