@@ -58,6 +58,11 @@ CUT_EVERY ?= 1
 test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write, in thousands of jobs (CUT_EVERY=10: at every tenth)
 	go test ./e2e/fates -count=1 -timeout 2h -run TestEveryCut -cut-every $(CUT_EVERY)
 
+DISASTERS ?= 300
+.PHONY: test-disasters
+test-disasters: deps ## compare random sequences of backups, restores and reboots with an undisturbed cluster (DISASTERS=300)
+	go test ./e2e/fates -vet=off -count=1 -timeout 1h -run TestDisasters -disasters $(DISASTERS)
+
 .PHONY: test-breaks
 test-breaks: deps ## break the strict device at each wait of two steps, an evaluation and a dump
 	@$(pythons) && go test ./program -count=1 -timeout 1h -v -run TestBreakAtEachWait -break-every 1
@@ -111,7 +116,7 @@ test-numpy: deps ## the part of test that tests the Python code without PyTorch 
 OTHER_SUITES := test-versions test-libraries test-latest test-onnx test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
 
 ALL_SUITES := test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
-ALL_SUITES += test-runs test-reads test-trainers test-arguments test-pretrained test-draws test-cuts test-breaks test-asan
+ALL_SUITES += test-runs test-reads test-trainers test-arguments test-pretrained test-draws test-cuts test-disasters test-breaks test-asan
 
 # These variables change what a suite checks, so a pass counts only for the same values.
 SUITE_VARIABLES := FAULTS SEED CUT_EVERY CLUSTERS SEQUENCES REAL_SEQUENCES FAIL_EVERY DRAWS FIRST_DRAW GOTEST PYTEST_ADDOPTS

@@ -132,6 +132,7 @@ func (l *leadership) finishAttach(a attaching) error {
 	l.due, l.attachedChanged = true, true
 	a.sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Registered{Registered: &rpcpb.Registered{
 		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(), Stores: l.c.cfg.Stores, Dismisses: true,
+		Lineage: describeLineage(l.c.fsm.View()),
 	}}})
 	if isLost {
 		return l.releaseLostMember(a.sess, h)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -117,9 +118,9 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 	if mine != nil && !mine.StandsIn && state.RankIn(state.Current(j), sess.id) != 0 {
 		return nil
 	}
-	if len(parts) != len(state.Current(j).Members) {
-		// parts are still missing, for instance after a change of leader; the member is asked
-		// again later
+	if len(parts) != len(state.Current(j).Members) || l.delaysEnd(j, cp.Step) {
+		// parts or the search are still missing, for instance after a change of leader; the member
+		// is asked again later
 		sess.manifest = stepKey{}
 		return nil
 	}
@@ -176,6 +177,9 @@ func (l *leadership) commitManifest(j *logpb.Job, m *rpcpb.ManifestWritten, fina
 		},
 	}
 	committed.Evaluating = l.listSpared(j, committed.Checkpoint)
+	if s := l.searches[j.Id]; s != nil && l.c.hasAgreedOn(release.StoreSearches) {
+		committed.SearchAfter = new(s.after)
+	}
 	addInheritance(committed, j, m.Inheritance)
 	if m.Nan != "" && !state.NewestCheckpoint(j).GetNan() {
 		if err := l.noteOnce(j.Id, history.OptimizerHasNaN(cp.Step, state.BoundText(m.Nan), findLastSound(j).GetStep())); err != nil {

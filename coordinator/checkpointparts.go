@@ -115,7 +115,7 @@ func (l *leadership) noteStandIn(j *logpb.Job, writer string, parts map[string]*
 func (l *leadership) sendWriteManifest(j *logpb.Job, g *logpb.Generation) {
 	parts := l.trackJob(j.Id).parts
 	step, files := parts.newestComplete(g)
-	if step < 0 {
+	if step < 0 || l.delaysEnd(j, step) {
 		return
 	}
 	writer, _ := parts.chooseWriter(g, step)

@@ -55,6 +55,7 @@ func (l *leadership) completeDeletions(ctx context.Context) error {
 	}
 	stores := l.c.planStores(ctx, marked, listOthers(l.c.fsm.View(), nil), l.c.measureStoreClock(ctx))
 	projects, err := l.planProjects(ctx, stores, listOthers(l.c.fsm.View(), nil))
+	err = errors.Join(err, l.c.refuseIfReplaced(ctx))
 	var removals errgroup.Group
 	removals.SetLimit(filesAtOnce)
 	for _, r := range stores {

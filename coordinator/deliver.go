@@ -146,7 +146,7 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,
 		InheritUrl: state.FindInheritURL(j), Unevaluated: findUnevaluated(j), Unscored: listUnscored(j), SeekAfter: l.findSeekAfter(j),
-		Origin: findOrigin(j), RingGrpc: g.RingGrpc, CreatedMs: g.CreatedMs, HostProbe: j.Demand.GetHostProbe(),
+		Origin: findOrigin(j), RingGrpc: g.RingGrpc, CreatedMs: g.CreatedMs, Owner: j.Owner, HostProbe: j.Demand.GetHostProbe(),
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

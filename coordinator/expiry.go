@@ -29,6 +29,10 @@ func (l *leadership) expireJobs(ctx context.Context) error {
 	if len(expired) == 0 || !v.HasUpkeep() {
 		return nil
 	}
+	// The other cluster may keep these jobs, and only the operator knows which one is right.
+	if others := l.c.findOtherClusters(ctx); len(others) > 0 {
+		return fmt.Errorf("no job expires while two clusters run: %s", others[0].warning)
+	}
 	ahead := l.c.measureStoreClock(ctx)
 	storeNow := l.c.cfg.Now().Add(ahead)
 	expired = slices.DeleteFunc(expired, func(j *logpb.Job) bool { return storeNow.Sub(time.UnixMilli(findKeptSince(v, j))) < keep })
@@ -78,7 +82,7 @@ func (l *leadership) agreeOnExpiry(ctx context.Context) (now time.Time, keep tim
 		if string(n.ID) == c.disk.id {
 			continue
 		}
-		r, err := c.ask.ClusterAt(ctx, string(n.Address))
+		r, err := c.askMember(ctx, n)
 		if err != nil {
 			return now, 0, fmt.Errorf("each coordinator must confirm --keep-ended; start or remove %s: %w", n.Address, err)
 		}

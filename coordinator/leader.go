@@ -53,6 +53,9 @@ type leadership struct {
 	curves  curves                 // shared
 	drained drainedWorkers         // shared
 
+	searches   map[string]*storeSearch        // by job that still needs one
+	unrecorded map[string]*logpb.ForgottenJob // by id; see recordForgotten
+
 	// The scheduler's last decision, which the next one replaces as a whole.
 	asks      map[string]schedule.Ask         // by job: what the scheduler asks of the gang
 	prepares  map[string]schedule.Preparation // by worker that should prepare for a job
@@ -137,6 +140,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
 		workers: map[string]schedule.Worker{}, jobs: map[string]*trackedJob{}, counting: make(chan struct{}, 1),
+		searches: planSearches(c.fsm.View()), unrecorded: map[string]*logpb.ForgottenJob{},
 	}
 	l.public.Store(&knowledge{})
 	c.running.Go(l.confirmCalls)
@@ -165,6 +169,9 @@ func (l *leadership) runTerm() (again bool, err error) {
 	for l.due = true; ; {
 		if l.due {
 			if err := l.scheduleJobs(); err != nil {
+				return l.stillLeads(), err
+			}
+			if err := errors.Join(l.advanceSearches(), l.recordForgotten()); err != nil {
 				return l.stillLeads(), err
 			}
 			l.publishKnowledge()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -92,6 +93,14 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 				return err
 			}
 		}
+	case *rpcpb.AttachRequest_StoreSearched:
+		for _, c := range slices.Concat(m.StoreSearched.GetWritten(), m.StoreSearched.GetEarlier()) {
+			if err := checkManifest(c); err != nil {
+				return err
+			}
+		}
+	case *rpcpb.AttachRequest_Forgotten:
+		return errors.Join(checkName("job id", m.Forgotten.GetId()), checkText("store", m.Forgotten.GetStore(), maxURL))
 	case *rpcpb.AttachRequest_Evaluated:
 		return checkStep(m.Evaluated.GetStep(), 0)
 	case *rpcpb.AttachRequest_Prepared:

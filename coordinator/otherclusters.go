@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -38,30 +39,68 @@ func (c *Coordinator) watchOtherClusters() {
 			return
 		case <-time.After(otherClustersEvery):
 		}
-		known := slices.Concat(c.otherAddresses(), c.replaced.listRecent())
-		for _, addr := range known {
-			if addr == c.addr {
-				continue
+		for _, other := range c.findOtherClusters(c.ctx) {
+			if other.isSuccessor {
+				_ = c.ask.ReportReplaced(c.ctx, other.addr, c.addr) // the next round reports again
 			}
-			other, err := c.ask.ClusterAt(c.ctx, addr)
-			if err != nil {
-				continue
-			}
-			own := c.describeSelf()
-			if !client.AreDifferentClusters(own, other) {
-				continue
-			}
-			warning := "coordinator " + addr + " " + client.DescribeReplaced(c.addr, own)
-			if own.RestoredMs < other.RestoredMs {
-				warning = "this coordinator " + client.DescribeReplaced(addr, other)
-				_ = c.ask.ReportReplaced(c.ctx, addr, c.addr) // the next round reports again
-			}
-			if !warned[other.SelfId] {
-				warned[other.SelfId] = true
-				c.cfg.Log.Warn(warning)
+			if !warned[other.id] {
+				warned[other.id] = true
+				c.cfg.Log.Warn(other.warning)
 			}
 		}
 	}
+}
+
+// foreignNode is a coordinator that a restore separates from this node's cluster.
+type foreignNode struct {
+	id, addr    string
+	isSuccessor bool // its cluster was restored later
+	warning     string
+}
+
+// findOtherClusters returns the foreign nodes among the coordinators that this node knows of.
+func (c *Coordinator) findOtherClusters(ctx context.Context) (found []foreignNode) {
+	known := slices.Concat(c.otherAddresses(), c.replaced.listRecent())
+	answers := make([]*rpcpb.ClusterResponse, len(known))
+	var calls sync.WaitGroup
+	for i, addr := range known {
+		calls.Go(func() { answers[i], _ = c.ask.ClusterAt(ctx, addr) }) // nil if it is silent
+	}
+	calls.Wait()
+	own := c.describeSelf()
+	for i, other := range answers {
+		if other == nil || !client.AreDifferentClusters(own, other) {
+			continue
+		}
+		n := foreignNode{id: other.SelfId, addr: known[i], isSuccessor: own.RestoredMs < other.RestoredMs}
+		n.warning = "coordinator " + n.addr + " " + client.DescribeReplaced(c.addr, own)
+		if n.isSuccessor {
+			n.warning = "this coordinator " + client.DescribeReplaced(n.addr, other)
+		}
+		found = append(found, n)
+	}
+	return found
+}
+
+// refuseIfReplaced returns an error if a restored cluster answers. It may have jobs that need the
+// files which this cluster is about to delete.
+func (c *Coordinator) refuseIfReplaced(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, versionLimit)
+	defer cancel()
+	for _, other := range c.findOtherClusters(ctx) {
+		if other.isSuccessor {
+			return errors.New(other.warning)
+		}
+	}
+	return nil
+}
+
+// describeLineage returns the lineage of a cluster, or nil if the cluster has no id yet.
+func describeLineage(v state.View) *rpcpb.Lineage {
+	if v.ClusterID() == "" {
+		return nil
+	}
+	return &rpcpb.Lineage{Id: v.ClusterID(), Predecessors: v.LastRestore().GetPredecessors()}
 }
 
 // replacedNodes has the coordinators that have reported that this cluster has replaced theirs.

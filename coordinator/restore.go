@@ -33,7 +33,11 @@ func RestoreDir(dir string, r io.Reader) error {
 		return err
 	}
 	s.MarkRestored()
-	s.BeginCluster(&logpb.Restore{ClusterId: rand.Text(), TimeMs: time.Now().UnixMilli()})
+	restore := &logpb.Restore{ClusterId: rand.Text(), TimeMs: time.Now().UnixMilli()}
+	if before := describeLineage(s.View()); before != nil {
+		restore.Predecessors = append(before.Predecessors, before.Id)
+	}
+	s.BeginCluster(restore)
 	if err := restoreState(dir, s.View()); err != nil {
 		return fmt.Errorf("restore into %s: %w", dir, explainByDisk(dir, err))
 	}

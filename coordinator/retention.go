@@ -16,11 +16,19 @@ import (
 )
 
 // listSpared returns the steps that retention must not delete at a commit: the steps that await a
-// score, and the last step without a NaN.
+// score, and those that may be the last one without a NaN.
 func (l *leadership) listSpared(j *logpb.Job, committed *logpb.Checkpoint) []int64 {
 	steps := l.listUndecided(j)
 	if c := findLastSound(j); c != nil && committed.Nan {
 		steps = append(steps, c.Step)
+	}
+	for _, c := range j.Checkpoints {
+		if c.Unread && committed.Nan {
+			steps = append(steps, c.Step)
+		}
+	}
+	if j.Demand.KeepBest > 0 && l.awaitsSearch(j) {
+		steps = append(steps, listStepsWithoutScore(j)...)
 	}
 	return steps
 }
@@ -45,7 +53,7 @@ func (l *leadership) retireEvaluated(id string, step int64) error {
 // findLastSound returns the job's newest checkpoint without a NaN in its optimizer's state, or nil.
 func findLastSound(j *logpb.Job) *logpb.Checkpoint {
 	for _, c := range slices.Backward(state.ListCheckpoints(j)) {
-		if !c.Nan && c.Refused == "" {
+		if !c.Nan && !c.Unread && c.Refused == "" {
 			return c
 		}
 	}

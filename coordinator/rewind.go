@@ -6,6 +6,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -13,7 +14,8 @@ import (
 // The state goes back in time when a backup is restored, or when the coordinators' disks return to
 // a snapshot, of which Ringleader is never told. Workers may then train in a gang that the log has
 // lost, and stores may have checkpoints that the log has lost. The leader releases such workers,
-// and has the next gang search its store.
+// and has the next gang resume from the newest checkpoint in its store. See also storesearch.go and
+// forgotten.go.
 
 // findGang returns the gang of a worker that registers with a holding. Workers before version 0.11
 // report only the job and the number.
@@ -43,8 +45,11 @@ func isLostGang(v state.View, worker string, gang *rpcpb.Gang) bool {
 
 // releaseLostMember makes a worker that has just registered give up its lost gang and its state.
 func (l *leadership) releaseLostMember(sess *session, h *rpcpb.Holding) error {
-	sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Release{Release: &rpcpb.Release{JobId: h.JobId}}})
 	v := l.c.fsm.View()
+	j := v.Job(h.JobId)
+	sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Release{
+		Release: &rpcpb.Release{JobId: h.JobId, Forgotten: j == nil},
+	}})
 	if seated := v.GangOf(sess.id); seated != nil {
 		// The worker has left the gang in which the log has it long ago, and no one is to blame.
 		w := l.workers[sess.id]
@@ -54,7 +59,9 @@ func (l *leadership) releaseLostMember(sess *session, h *rpcpb.Holding) error {
 		}
 		l.workers[sess.id] = w
 	}
-	j := v.Job(h.JobId)
+	if j == nil && sess.level.Lacks(release.ForgottenJobs) {
+		return l.onForgotten(&rpcpb.ForgottenJob{Id: h.JobId})
+	}
 	if j == nil || state.Ended(j) {
 		return nil
 	}
@@ -65,7 +72,7 @@ func (l *leadership) releaseLostMember(sess *session, h *rpcpb.Holding) error {
 // isLostReport reports whether a worker has queued a message about a lost gang before its release.
 // Answers to the leader's requests are not about the worker's gang.
 func isLostReport(v state.View, worker string, m *rpcpb.AttachRequest) bool {
-	if m.Gang == nil || m.GetPrepared() != nil || m.GetProbed() != nil || m.GetNoted() != nil {
+	if m.Gang == nil || m.GetPrepared() != nil || m.GetProbed() != nil || m.GetNoted() != nil || m.GetForgotten() != nil {
 		return false
 	}
 	return isLostGang(v, worker, m.Gang)

@@ -99,6 +99,10 @@ func (l *leadership) noteUnranked(j *logpb.Job, step int64, final bool) error {
 	if first, last := (stored/every+1)*every, (step-1)/every*every; first <= last {
 		lines = append(lines, history.Unranked(first, last, "no checkpoint could be stored"))
 	}
+	if s := l.searches[j.Id]; l.awaitsSearch(j) {
+		s.unranked = append(s.unranked, lines...)
+		return nil
+	}
 	for _, c := range listUnscored(j) {
 		if final && c.Step < step {
 			lines = append(lines, history.Unranked(c.Step, c.Step, "no evaluation was reported"))

@@ -233,6 +233,7 @@ func (s *service) Cluster(ctx context.Context, req *rpcpb.ClusterRequest) (*rpcp
 	restore := s.c.fsm.View().LastRestore()
 	out.ClusterId = restore.GetClusterId()
 	out.RestoredMs = restore.GetTimeMs()
+	out.Lineage = describeLineage(s.c.fsm.View())
 	out.Replaced = s.c.replaced.listRecent()
 	for _, n := range servers {
 		out.Coordinators = append(out.Coordinators,
@@ -244,6 +245,9 @@ func (s *service) Cluster(ctx context.Context, req *rpcpb.ClusterRequest) (*rpcp
 	public := &knowledge{}
 	if l := s.c.leading.Load(); l != nil {
 		public, out.DrainedWorkers = l.public.Load(), l.drained.listWorkers(s.c.cfg.Now())
+		if identity.CallerOf(ctx).Role == identity.Admin {
+			out.ForgottenJobs = listForgotten(s.c.fsm.View(), s.c.cfg.Now())
+		}
 	}
 	v := s.c.fsm.View()
 	for w := range v.Workers() {

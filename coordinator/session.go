@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -103,6 +104,9 @@ func (s *service) Attach(stream rpcpb.CoordinatorService_AttachServer) error {
 	if err := checkRegister(reg); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
+	if err := client.CheckLineage(describeLineage(s.c.fsm.View()), reg); err != nil {
+		return err
+	}
 	sess := newSession(reg)
 	ctx := stream.Context()
 	if !l.postEvent(ctx, func() error { return l.attachWorker(sess, reg) }) {
@@ -122,6 +126,7 @@ func (s *service) Attach(stream rpcpb.CoordinatorService_AttachServer) error {
 func (s *service) receiveMessages(stream rpcpb.CoordinatorService_AttachServer, l *leadership, sess *session) {
 	ctx := stream.Context()
 	var announced []string // the coordinators that the worker knows
+	knowsLineage := false
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -144,6 +149,10 @@ func (s *service) receiveMessages(stream rpcpb.CoordinatorService_AttachServer, 
 			if members := s.c.listMemberAddresses(); !slices.Equal(members, announced) {
 				answer.Coordinators = members
 				announced = members
+			}
+			if !knowsLineage {
+				answer.Lineage = describeLineage(s.c.fsm.View())
+				knowsLineage = answer.Lineage != nil
 			}
 			sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Heartbeat{Heartbeat: answer}})
 		}
@@ -209,6 +218,10 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 		return l.onCheckpointUnusable(sess, m.CheckpointUnusable)
 	case *rpcpb.AttachRequest_CheckpointsFound:
 		return l.onCheckpointsFound(sess, m.CheckpointsFound)
+	case *rpcpb.AttachRequest_StoreSearched:
+		return l.onStoreSearched(sess, m.StoreSearched)
+	case *rpcpb.AttachRequest_Forgotten:
+		return l.onForgotten(m.Forgotten)
 	case *rpcpb.AttachRequest_Evaluated:
 		if j := l.jobOfMember(m.Evaluated.JobId, m.Evaluated.Generation, sess.id); j != nil {
 			if err := l.onEvaluated(j, m.Evaluated); err != nil {

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"crypto/rand"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -22,7 +23,7 @@ func (c *Coordinator) requireLevel(ctx context.Context, feature release.Level) e
 		if string(n.ID) == c.disk.id {
 			continue
 		}
-		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err == nil && r.LogVersion < feature.LogVersion() {
+		if r, err := c.askMember(ctx, n); err == nil && r.LogVersion < feature.LogVersion() {
 			return status.Errorf(codes.FailedPrecondition,
 				"coordinator %s is of an earlier version, which would ignore the change; replace it first", n.Address)
 		}
@@ -31,12 +32,14 @@ func (c *Coordinator) requireLevel(ctx context.Context, feature release.Level) e
 }
 
 // agreeOnVersion proposes VersionAgreed as soon as all coordinators read this version of the log.
+// The entry also gives the cluster its id.
 func (c *Coordinator) agreeOnVersion(ctx context.Context) error {
 	version := release.Own.LogVersion()
 	if c.hasAgreedOn(release.Own) || c.findLaggard(ctx, version) != "" {
 		return nil
 	}
-	_, err := c.proposeOne(&logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: &logpb.VersionAgreed{LogVersion: version}}})
+	agreed := &logpb.VersionAgreed{LogVersion: version, FoundingId: rand.Text()}
+	_, err := c.proposeOne(&logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: agreed}})
 	return err
 }
 
@@ -47,7 +50,7 @@ func (c *Coordinator) findLaggard(ctx context.Context, version int32) string {
 		if string(n.ID) == c.disk.id {
 			continue
 		}
-		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err != nil || r.LogVersion < version {
+		if r, err := c.askMember(ctx, n); err != nil || r.LogVersion < version {
 			return string(n.Address)
 		}
 	}

@@ -179,6 +179,8 @@ func (a *agent) handleEvent(ctx context.Context, e client.Event) {
 			g.saver.Resend()
 			g.resendWaiting()
 		}
+	case e.Warning != nil:
+		a.cfg.Log.Warn("cannot remember the cluster for the next start", "error", e.Warning)
 	case e.Message != nil:
 		a.handleMessage(ctx, e.Message)
 	}
@@ -193,6 +195,7 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 		}
 	case *rpcpb.AttachResponse_Prepare:
 		if !draining && a.running == nil {
+			a.stores.forgotten.Delete(m.Prepare.JobId)
 			a.prepareJob(ctx, m.Prepare)
 		}
 	case *rpcpb.AttachResponse_Probe:
@@ -228,7 +231,14 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 		if g := a.runningJob(m.CheckpointAbandoned.JobId); g != nil {
 			g.saver.HandleAbandoned(m.CheckpointAbandoned)
 		}
+	case *rpcpb.AttachResponse_SearchStore:
+		if g := a.runningJob(m.SearchStore.JobId); g != nil && g.assign.Generation == m.SearchStore.Generation {
+			g.requestSearch(m.SearchStore)
+		}
 	case *rpcpb.AttachResponse_Release:
+		if m.Release.Forgotten {
+			a.saveForgotten(ctx, m.Release.JobId)
+		}
 		if a.releaseJob(m.Release.JobId); a.newest == nil {
 			a.attachment.SetRelays(nil)
 		}
@@ -279,6 +289,7 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 		return
 	}
 	a.newest, a.verdict = as, nil
+	a.stores.forgotten.Delete(as.JobId)
 	a.attachment.SetRelays(listRelays(as.Members, rank))
 	a.peers.close()
 	if r := a.replicaOf(as.JobId); r != nil && slices.Contains(as.Discards, int32(rank)) {

@@ -52,19 +52,24 @@ func (a *agent) rescueState(ctx context.Context) {
 	if g == nil || h.GetStep() <= 0 || a.replicaOf(h.JobId) != g.replica {
 		return
 	}
-	log, stored := a.cfg.Log.With("job", h.JobId, "step", h.Step, "store", g.spec.How.Store), make(chan error)
+	log := a.cfg.Log.With("job", h.JobId, "step", h.Step, "store", g.spec.How.Store)
+	if err := a.awaitStored(ctx, g, h); err != nil {
+		log.Error("leaving with a state that is not stored: unless another worker has it, the steps since the last checkpoint are lost", "error", err)
+		return
+	}
+	log.Info("leaving without an answer from a leader; the state is stored")
+}
+
+// awaitStored calls storeHolding, and tells the worker's supervisor meanwhile that it needs time.
+func (a *agent) awaitStored(ctx context.Context, g *generation, h *rpcpb.Holding) error {
+	stored := make(chan error)
 	go func() { stored <- g.storeHolding(ctx, h) }()
 	for tick := time.Tick(time.Second); ; {
 		select {
 		case <-tick:
 			a.reportStoring()
 		case err := <-stored:
-			if err != nil {
-				log.Error("leaving with a state that is not stored: unless another worker has it, the steps since the last checkpoint are lost", "error", err)
-			} else {
-				log.Info("leaving without an answer from a leader; the state is stored")
-			}
-			return
+			return err
 		}
 	}
 }

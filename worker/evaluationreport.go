@@ -38,7 +38,7 @@ func (ev *evaluator) reportEvaluation(step ringleader.Step, e training.Evaluatio
 	if before := ev.gen.replica.reported.Load(); before == nil || before.Step <= m.Step || before.Generation != m.Generation {
 		ev.gen.replica.reported.Store(m) // that of a repeated evaluation is older
 	}
-	if ev.gen.ranking.ranksStep(step) {
+	if ev.gen.ranking.ranksStep(step) || ev.gen.ranking.validatesStep(step) {
 		ev.rememberReport(m)
 	}
 	ev.gen.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: m}})

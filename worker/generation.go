@@ -50,7 +50,8 @@ type generation struct {
 	compared   ringleader.Digest // of the state in the last comparison outside of a step
 	uncounted  int               // steps in which nothing counted
 	speed      speed
-	background sync.WaitGroup // of the last checkpoint, which waits for an evaluation
+	background sync.WaitGroup          // of the last checkpoint, and of serveSearches
+	searches   chan *rpcpb.SearchStore // capacity 1
 	waiting    waiting
 	origins    originWriter
 
@@ -69,7 +70,7 @@ type generation struct {
 }
 
 func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringleader.Rank) *generation {
-	g := &generation{agent: a, assign: as, rank: rank, size: len(as.Members)}
+	g := &generation{agent: a, assign: as, rank: rank, size: len(as.Members), searches: make(chan *rpcpb.SearchStore, 1)}
 	g.ctx, g.leave = context.WithCancelCause(ctx)
 	g.asked, g.setAsked = context.WithCancel(g.ctx)
 	g.ranking = newRankingRules(g)
@@ -160,6 +161,7 @@ func (g *generation) train(ctx context.Context) error {
 	backlog := g.replica.backlog
 	g.replica.backlog = saver.Backlog{}
 	g.saver.AdoptBacklog(backlog)
+	g.background.Go(g.serveSearches)
 	if g.assign.StoreOnly {
 		return g.storeAndLeave(ctx)
 	}

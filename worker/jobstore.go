@@ -22,7 +22,8 @@ type storeOpener = func(ctx context.Context, url string) (checkpoints.Store, err
 // jobStores opens the stores to which jobs write. Checkpoints, curves, logs and outputs all pass
 // it, so each file is in a list of its job before it is in the store.
 type jobStores struct {
-	open storeOpener
+	open      storeOpener
+	forgotten sync.Map // the ids of jobs that the leader does not know
 
 	mu     sync.Mutex
 	newest *written.Writer // a worker has one job at a time
@@ -40,6 +41,9 @@ func (s *jobStores) openerFor(id string) storeOpener {
 		store, err := s.open(ctx, url)
 		if err != nil {
 			return nil, err
+		}
+		if _, isForgotten := s.forgotten.Load(id); isForgotten {
+			store = forgottenStore{store, id}
 		}
 		return listingStore{store, list}, nil
 	}

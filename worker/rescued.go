@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -23,12 +22,12 @@ func (g *generation) reportRescued(ctx context.Context) (isFound bool) {
 	err := store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error {
 		listing, cancel := context.WithTimeout(ctx, time.Duration(g.spec.How.Deadlines.Assemble)/2)
 		defer cancel()
-		found, err := g.listOwnCheckpoints(listing, store, as.GetSeekAfter())
+		found, err := g.listOwnCheckpoints(listing, store, as.GetSeekAfter(), g.lastStep())
 		if err != nil {
 			return err
 		}
 		for _, c := range found {
-			if slices.ContainsFunc(found, func(other *rpcpb.CheckpointInfo) bool { return other != c && other.Step == c.Step }) {
+			if hasRival(found, c) {
 				g.replica.note(fmt.Sprintf("workers have left different states of step %d in the store, and the job takes none of them", c.Step))
 				continue
 			}

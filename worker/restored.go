@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -21,7 +22,7 @@ func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
 	var found []*rpcpb.CheckpointInfo
 	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
 	err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
-		found, err = g.listOwnCheckpoints(ctx, store, -1)
+		found, err = g.listOwnCheckpoints(ctx, store, -1, g.lastStep())
 		return err
 	})
 	switch {
@@ -41,8 +42,10 @@ func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
 
 // listOwnCheckpoints returns the complete checkpoints of the job's run after a step, by increasing
 // step. It leaves out those of other runs, which may have other bits and which the job must not
-// delete.
-func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.Store, after int64) (own []*rpcpb.CheckpointInfo, _ error) {
+// delete. end is the job's last step.
+func (g *generation) listOwnCheckpoints(
+	ctx context.Context, store checkpoints.Store, after int64, end ringleader.Step,
+) (own []*rpcpb.CheckpointInfo, _ error) {
 	all, err := checkpoints.List(ctx, store, "")
 	all = slices.DeleteFunc(all, func(f checkpoints.Found) bool { return !f.Committed || int64(f.Step) <= after })
 	if err != nil || len(all) == 0 {
@@ -53,10 +56,10 @@ func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.S
 		return nil, err
 	}
 	for _, f := range slices.Backward(all) {
-		if path.Base(f.Dir) != f.Dir || f.Step > g.lastStep() {
+		if path.Base(f.Dir) != f.Dir || f.Step > end {
 			continue
 		}
-		isOwn, err := g.mayAdopt(ctx, store, f, lists.Writers(f.Dir, 0))
+		isOwn, err := g.mayAdopt(ctx, store, f, lists.Writers(f.Dir, 0), end)
 		if err != nil {
 			return nil, err
 		} else if !isOwn {
@@ -75,10 +78,15 @@ func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.S
 	return own, nil
 }
 
+// hasRival reports whether a list has a different state of a checkpoint's step.
+func hasRival(all []*rpcpb.CheckpointInfo, c *rpcpb.CheckpointInfo) bool {
+	return slices.ContainsFunc(all, func(other *rpcpb.CheckpointInfo) bool { return other != c && other.Step == c.Step })
+}
+
 // mayAdopt reports whether a checkpoint may become one of the job's. writers are the jobs that are
 // known to have written it. Only a restored job takes one that it has not written itself: a job
 // that the backup lacks may have continued the run, and deleted the checkpoints before.
-func (g *generation) mayAdopt(ctx context.Context, store checkpoints.Store, f checkpoints.Found, writers []string) (bool, error) {
+func (g *generation) mayAdopt(ctx context.Context, store checkpoints.Store, f checkpoints.Found, writers []string, end ringleader.Step) (bool, error) {
 	isWriter := slices.Contains(writers, g.assign.JobId)
 	if !isWriter && !g.assign.Restored {
 		return false, nil
@@ -94,7 +102,7 @@ func (g *generation) mayAdopt(ctx context.Context, store checkpoints.Store, f ch
 	switch {
 	case recorded == nil || own == nil: // an earlier version wrote it, or admitted the job
 		return isWriter || isSameRun && writers == nil, nil
-	case !isWriter && recorded.End != nil && f.Step < g.lastStep():
+	case !isWriter && recorded.End != nil && f.Step < end:
 		return false, nil // a different job's result, which retention would delete
 	}
 	return isSameRun, nil

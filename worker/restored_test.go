@@ -37,7 +37,7 @@ func TestAdoptOnlyTheOwnRun(t *testing.T) {
 		g := testGeneration(t, 1, 0)
 		g.origins.origin = own
 		g.assign.Restored = c.restored
-		adopted, err := g.mayAdopt(t.Context(), store, checkpoints.Found{Dir: "step-00000010-0123abcd", Step: 10}, c.writers)
+		adopted, err := g.mayAdopt(t.Context(), store, checkpoints.Found{Dir: "step-00000010-0123abcd", Step: 10}, c.writers, 20)
 		if err != nil || adopted != c.adopted {
 			t.Errorf("%s: adopted is %v, with %v; expected %v", name, adopted, err, c.adopted)
 		}

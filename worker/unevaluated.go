@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -125,7 +126,7 @@ func (ev *evaluator) evaluateStored(ctx context.Context, dir string) (training.E
 	source := ev.gen.replica.source
 	m := source.Model()
 	if !ev.canEvaluateStored() {
-		return training.Evaluation{}, errOneModel
+		return ev.recallEvaluation(ctx, training.StepOf(ctx))
 	}
 	var st *checkpoints.State
 	store := saver.Store{URL: ev.gen.spec.How.Store, Open: ev.gen.agent.cfg.OpenStore, Limit: ev.gen.storeLimit()}
@@ -139,4 +140,23 @@ func (ev *evaluator) evaluateStored(ctx context.Context, dir string) (training.E
 		return m.EvaluateStored(ctx, st)
 	}
 	return source.Evaluate(ctx, st.Params)
+}
+
+// recallEvaluation returns the score that the curves have for a step. They have one if the leader
+// misses it only because its log has gone back in time.
+func (ev *evaluator) recallEvaluation(ctx context.Context, step ringleader.Step) (training.Evaluation, error) {
+	g := ev.gen
+	var ranking curves.Ranking
+	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
+	// After an error, the ranking has what could be read.
+	_ = store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
+		ranking, err = curves.ReadRunRanking(ctx, g.spec.Metric(), checkpoints.Record{}, step, curves.StoredRun{Store: store, Run: g.runNumber()})
+		return err
+	})
+	score, isKnown := ranking.Scores[step]
+	if !isKnown || g.runNumber() == 0 { // without a number, it may be another run's
+		return training.Evaluation{}, errOneModel
+	}
+	text := fmt.Sprintf("%s %.6g, from the curves", ranking.Metric.Name, ranking.Metric.Orient(score))
+	return training.Evaluation{Text: text, Score: score, Metric: training.Metric(ranking.Metric)}, nil
 }

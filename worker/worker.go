@@ -106,6 +106,8 @@ type Config struct {
 	// whose coordinators were replaced. See Learn and Learned in client.Options; optional.
 	LearnCoordinators   func(addrs []string)
 	LearnedCoordinators []string
+	// ClusterFile is as in client.Options; optional.
+	ClusterFile string
 }
 
 // validate returns an error for each required field that is missing.
@@ -175,6 +177,7 @@ func Run(ctx context.Context, cfg Config) error {
 
 	cl, err := client.Dial(cfg.Coordinators, self, client.Options{
 		Dialer: cfg.Dial, Intercept: cfg.Intercept, Learn: cfg.LearnCoordinators, Learned: cfg.LearnedCoordinators,
+		ClusterFile: cfg.ClusterFile,
 	})
 	if err != nil {
 		return errors.Join(err, cfg.Listener.Close())

@@ -30,7 +30,9 @@ a member), away (a member that does not answer) or unknown (an address of
 replaced is unknown too, and a warning says what to do with it.
 
 A warning names each coordinator whose --stores, --ring-encryption, --ring-transport,
---keep-ended or --raft-heartbeat differs from the leader's.`,
+--keep-ended or --raft-heartbeat differs from the leader's, and each one that the leader
+does not count as a member. Administrators also get a warning for each job that a
+restore has forgotten, with the command that continues it.`,
 		Example: "  ringleader coordinator list",
 	}
 	addJSONSwitch(cmd, &asJSON)
@@ -51,18 +53,32 @@ A warning names each coordinator whose --stores, --ring-encryption, --ring-trans
 			return row
 		})
 		for _, c := range list {
-			if c.OtherCluster {
-				fmt.Fprintf(stderr, "ringleader: warning: coordinator %s: %s\n", c.Address, printable.Escape(c.Error))
-			}
-			if c.Differences != "" {
-				fmt.Fprintf(stderr, "ringleader: warning: coordinator %s: %s\n", c.Address, printable.Escape(c.Differences))
-			}
+			warnOfCoordinator(c)
 		}
 		if err == nil && !slices.ContainsFunc(list, func(c api.Coordinator) bool { return c.State == "leads" }) {
 			err = explainNoLeader(list)
 		}
 		return err
 	})
+}
+
+// warnOfCoordinator prints what the table has no column for.
+func warnOfCoordinator(c api.Coordinator) {
+	warn := func(text string) {
+		if text != "" {
+			fmt.Fprintf(stderr, "ringleader: warning: coordinator %s: %s\n", c.Address, printable.Escape(text))
+		}
+	}
+	if c.OtherCluster {
+		warn(c.Error)
+	}
+	warn(c.NotMember)
+	warn(c.Differences)
+	if c.Forgotten != nil {
+		for _, j := range c.Forgotten.Jobs {
+			warn(j.Warning)
+		}
+	}
 }
 
 // explainNoLeader says why none of the coordinators leads, and what to do.

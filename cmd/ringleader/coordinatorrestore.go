@@ -77,8 +77,11 @@ func describeRestore(w io.Writer, v state.View) {
   * Jobs that have ended, or were paused or cancelled since then, run again, from the newest checkpoints in their stores.
     Deleted jobs are back without their files.
   * Later jobs are forgotten. Their stores stay, and --resume STORE continues them.
+    Workers that still train one store its state, and "ringleader coordinator list" then names it.
   * Later changes of queues, of secrets and of jobs are lost, and so is each "ringleader job keep".
     Repeat it in time: --keep-ended counts from now for all jobs of the backup.
+If this is a drill, start the coordinator without --stores, --keep-ended, --peers or workers, at an address
+that production does not know. It cannot tell a drill from a disaster, and could delete production's files.
 `)
 	if n := len(slices.Collect(v.Secrets())); n > 0 {
 		fmt.Fprintf(w, `The backup has %d secrets, which are sealed with the cluster key of its time. If the key has changed since,

@@ -26,8 +26,8 @@ const (
 	closingTime = time.Second // how long Close waits until queued messages are delivered
 )
 
-// Event is a message or a change of an attachment. Exactly one of Connected, Lost and Message is
-// set.
+// Event is a message or a change of an attachment. Exactly one of Connected, Lost, Message and
+// Warning is set.
 type Event struct {
 	// Connected says that a leader has registered the worker on a new stream. Messages that were
 	// sent before may be lost: the worker must repeat PartsWritten and CheckpointFailed without an
@@ -39,6 +39,8 @@ type Event struct {
 	Lost error
 	// Message is any other message from the leader.
 	Message *rpcpb.AttachResponse
+	// Warning says why Options.ClusterFile could not be written.
+	Warning error
 }
 
 // Attachment is a worker's stream to the leader. It reconnects when the leader changes.
@@ -61,7 +63,8 @@ type Attachment struct {
 
 	progressDue time.Time // when the newest queued Progress may leave
 
-	relays relays
+	relays  relays
+	lineage lineageMemory
 }
 
 // A report costs the worker and the leader a tenth of a small model's step. So after a burst,
@@ -78,7 +81,7 @@ const (
 func (c *Client) Attach(ctx context.Context, register func() *rpcpb.Register, beat func() uint64) *Attachment {
 	ctx, cancel := context.WithCancel(ctx)
 	a := &Attachment{
-		c: c, register: register, heartbeat: beat, cancel: cancel,
+		c: c, register: register, heartbeat: beat, cancel: cancel, lineage: lineageMemory{file: c.o.ClusterFile},
 		closing: make(chan struct{}), done: make(chan struct{}), events: make(chan Event, 64), wake: make(chan struct{}, 1),
 	}
 	go a.runSessions(ctx)
@@ -179,6 +182,7 @@ func (a *Attachment) runSessions(ctx context.Context) {
 		if a.hasEnded(ctx, err) {
 			return
 		}
+		err = a.followRefusal(ctx, err)
 		if connected {
 			told, lost = time.Now(), time.Now()
 			a.emitEvent(ctx, Event{Lost: err})
@@ -259,6 +263,9 @@ func (a *Attachment) runSession(ctx context.Context, conn *grpc.ClientConn, rela
 		if err != nil {
 			return connected, cmp.Or(context.Cause(ctx), readAnswer(err, stream.Trailer()))
 		}
+		if err := a.lineage.remember(cmp.Or(m.GetRegistered().GetLineage(), m.GetHeartbeat().GetLineage())); err != nil {
+			a.emitEvent(ctx, Event{Warning: err})
+		}
 		if r := m.GetRegistered(); r != nil && !connected {
 			connected = true
 			found()
@@ -275,7 +282,8 @@ func (a *Attachment) runSession(ctx context.Context, conn *grpc.ClientConn, rela
 // sendMessages registers the worker, then sends heartbeats and queued messages. It drops errors,
 // since Recv returns the reason.
 func (a *Attachment) sendMessages(ctx context.Context, stream attachStream, registered <-chan time.Duration) {
-	if stream.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Register{Register: a.register()}}) != nil {
+	reg := a.lineage.introduce(a.register())
+	if stream.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Register{Register: reg}}) != nil {
 		return
 	}
 	var every time.Duration

@@ -48,6 +48,9 @@ type Options struct {
 	// Learned is what Learn has told an earlier client. The client tries learned addresses only if
 	// no configured one answers.
 	Learned []string
+	// ClusterFile is where an attachment remembers its cluster, so that a worker that is started
+	// again does not attach to a cluster which a restore has replaced; optional.
+	ClusterFile string
 }
 
 func (o Options) withDefaults() Options {

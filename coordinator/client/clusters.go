@@ -32,5 +32,6 @@ func (c *Client) ReportReplaced(ctx context.Context, successor, own string) erro
 func DescribeReplaced(addr string, successor *rpcpb.ClusterResponse) string {
 	restored := time.UnixMilli(successor.RestoredMs).UTC().Format(time.DateTime)
 	return fmt.Sprintf("belongs to a different cluster than %s, which was restored from a backup at %s UTC; "+
-		"stop it, move its --data-dir aside, and start it again with --peers, so that it joins the restored cluster", addr, restored)
+		"stop it, move its --data-dir aside, and start it again with --peers, so that it joins the restored cluster. "+
+		"If the restore was a mistake, do that to %[1]s instead", addr, restored)
 }

@@ -77,6 +77,8 @@ func (a *Attachment) attachByRelay(ctx context.Context) {
 	})
 	if connected, err := a.runSession(relayed, conn, addr, func() {}); connected {
 		a.emitEvent(ctx, Event{Lost: err})
+	} else {
+		_ = a.followRefusal(ctx, err) // the direct attempts are reported
 	}
 }
 

@@ -128,6 +128,12 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		return s.editJob(c.JobMoved.JobId, func(j *logpb.Job, _ *Result) error { return s.moveJob(j, at, c.JobMoved.NumericsClass) })
 	case *logpb.Command_VersionAgreed:
 		s.view.logVersion = max(s.view.logVersion, c.VersionAgreed.LogVersion)
+		s.view.foundingID = cmp.Or(s.view.foundingID, c.VersionAgreed.FoundingId)
+		return Result{}, nil
+	case *logpb.Command_StoreSearched:
+		return s.editJob(c.StoreSearched.JobId, func(j *logpb.Job, _ *Result) error { return addFindings(j, at, c.StoreSearched) })
+	case *logpb.Command_JobForgotten:
+		s.recordForgotten(c.JobForgotten)
 		return Result{}, nil
 	case *logpb.Command_UpkeepBegan:
 		return s.beginUpkeep(at)

@@ -117,6 +117,6 @@ func (v View) marshalSnapshot() ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(&logpb.Snapshot{
 		Index: v.Index, Jobs: slices.Collect(v.Jobs()), Workers: slices.Collect(v.Workers()),
 		Revoked: v.revoked, Queues: slices.Collect(v.Queues()), Usage: slices.Collect(v.Usage()), CountedMs: v.countedMs,
-		LogVersion: v.logVersion, Restore: v.restore,
+		LogVersion: v.logVersion, Restore: v.restore, FoundingId: v.foundingID, Forgotten: v.forgotten,
 		Secrets: slices.Collect(v.Secrets())})
 }

@@ -11,6 +11,8 @@ import (
 // this job: it fails. A job whose id or place another job has cannot be kept.
 func newView(snap *logpb.Snapshot) View {
 	v := View{Index: snap.Index, revoked: snap.Revoked, countedMs: snap.CountedMs, logVersion: snap.LogVersion, restore: snap.Restore}
+	v.foundingID = snap.FoundingId
+	v.forgotten = snap.Forgotten
 	for _, w := range snap.Workers {
 		if v.WorkerCount() < MaxWorkers {
 			v.workers = v.workers.with(w.Id, w)

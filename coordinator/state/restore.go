@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -30,6 +31,44 @@ func (s *State) BeginCluster(r *logpb.Restore) { s.view.restore = r }
 
 // LastRestore returns the restore that has begun this cluster, or nil.
 func (v View) LastRestore() *logpb.Restore { return v.restore }
+
+// ClusterID returns the id of the cluster, or an empty text if it has none yet.
+func (v View) ClusterID() string { return cmp.Or(v.restore.GetClusterId(), v.foundingID) }
+
+// addFindings gives a job the checkpoints and scores that it lacks. Retention sees them at the next
+// commit.
+func addFindings(j *logpb.Job, at stamp, found *logpb.StoreSearched) error {
+	if !Live(j) {
+		return fmt.Errorf("add what the store has: %w: it is %s", ErrState, StateName(j.State))
+	}
+	var added []int64
+	for _, cp := range found.Checkpoints {
+		i, isTaken := checkpointAt(j, cp.Step)
+		if isTaken || slices.ContainsFunc(j.Retired, func(r *logpb.Retired) bool { return r.Directory == cp.Directory }) {
+			continue
+		}
+		cp = proto.CloneOf(cp)
+		cp.CommittedMs = at.ms
+		cp.Score = takeScore(j, cp.Step)
+		j.Checkpoints = slices.Insert(j.Checkpoints, i, cp)
+		added = append(added, cp.Step)
+	}
+	j.Checkpoints = lastN(j.Checkpoints, MaxCheckpoints)
+	for _, s := range found.Scores {
+		if i, isStored := checkpointAt(j, s.Step); !isStored || j.Checkpoints[i].Score == nil {
+			placeScore(j, &logpb.JobEvaluated{Step: s.Step, Score: s.Score, Metric: found.Metric, Extreme: true})
+		}
+	}
+	for _, step := range found.Undecided {
+		if i, isStored := checkpointAt(j, step); isStored && !HasEvaluation(j, step) {
+			j.Checkpoints[i].Found = true
+		}
+	}
+	if len(added) > 0 {
+		addEvent(j, at, history.Recalled(slices.Min(added), slices.Max(added)))
+	}
+	return nil
+}
 
 // adoptCheckpoints replaces the checkpoints of a restored job by those in its store. The report of
 // a second member changes nothing. An unknown checkpoint before the step that the job had reached

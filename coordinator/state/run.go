@@ -13,12 +13,19 @@ import (
 const RunsVersion = 9
 
 // FindInheritURL returns the checkpoint of the run whose best checkpoints the job has yet to
-// inherit, or an empty text. A fork begins a ranking of its own.
+// inherit, or an empty text.
 func FindInheritURL(j *logpb.Job) string {
-	if d := j.Demand; !d.Inherits || d.Fork || d.KeepBest == 0 || len(j.Checkpoints) > 0 {
+	if !InheritsBest(j) || len(j.Checkpoints) > 0 {
 		return ""
 	}
 	return j.ResumeUrl
+}
+
+// InheritsBest reports whether a job ranks the checkpoints of a run that it resumes with its own. A
+// fork begins a ranking of its own.
+func InheritsBest(j *logpb.Job) bool {
+	d := j.Demand
+	return j.ResumeUrl != "" && d.Inherits && !d.Fork && d.KeepBest != 0
 }
 
 // joinRun moves the checkpoints that earlier jobs of the run have stored into the job's list, where

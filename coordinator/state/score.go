@@ -70,6 +70,11 @@ func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 		return fmt.Errorf("evaluate step %d: %w: the score is %g", e.Step, ErrInvalid, e.Score)
 	}
 	addEvent(j, at, lineOf(e.Detail, e.Text))
+	placeScore(j, e)
+	return nil
+}
+
+func placeScore(j *logpb.Job, e *logpb.JobEvaluated) {
 	score := alignScores(j, e.Score, e.Metric)
 	if e.Extreme && j.Metric != nil {
 		recordExtremes(j, &logpb.Score{Step: e.Step, Score: score})
@@ -81,12 +86,11 @@ func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 	}
 	if i, found := checkpointAt(j, e.Step); found {
 		j.Checkpoints[i].Score = &score
-		return nil
+		return
 	}
 	takeScore(j, e.Step)
 	i, _ := scoreAt(j, e.Step)
 	j.Scores = lastN(slices.Insert(j.Scores, i, &logpb.Score{Step: e.Step, Score: score}), MaxScores)
-	return nil
 }
 
 // recordExtremes decides between equal scores as BestCheckpoint does.

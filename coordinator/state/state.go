@@ -70,6 +70,8 @@ type View struct {
 	logVersion int32                       // as in logpb.Snapshot
 	countedMs  int64                       // as in logpb.Snapshot
 	restore    *logpb.Restore              // as in logpb.Snapshot
+	foundingID string                      // as in logpb.Snapshot
+	forgotten  []*logpb.ForgottenJob       // as in logpb.Snapshot
 }
 
 // View returns the present state. Later commands do not change the view.

@@ -33,19 +33,28 @@ type Coordinator struct {
 	LostLog bool `json:"lost_log,omitempty"`
 	// OtherCluster says that it belongs to a cluster which a restore from a backup has replaced.
 	OtherCluster bool `json:"other_cluster,omitempty"`
+	// NotMember tells people why it does not count for the majority, whatever its State: it was
+	// removed, or belongs to a separate cluster.
+	NotMember string `json:"not_member,omitempty"`
+	// Forgotten is set only for the leader, and only for an administrator.
+	Forgotten *Forgotten `json:"forgotten,omitempty"`
 }
 
 // ListCoordinators asks each coordinator, so it also works without a leader. It returns an error
 // only if the caller is refused or ctx ends.
 func ListCoordinators(ctx context.Context, cl *client.Client) ([]Coordinator, error) {
 	all, list := separateReplaced(cl.DescribeAll(ctx))
+	reference := findReference(all)
+	members := slices.DeleteFunc(slices.Clone(all), func(d client.Description) bool {
+		return d.Err != nil || explainNotMember(reference, d.Cluster) != ""
+	})
 	for _, d := range all {
 		if status.Code(d.Err) == codes.Unauthenticated || ctx.Err() != nil {
 			return nil, cmp.Or(d.Err, ctx.Err())
 		}
 		if d.Err != nil {
 			state := "away"
-			if !isMember(all, d.Address) {
+			if !isMember(members, d.Address) {
 				state = "unknown"
 			}
 			list = append(list, Coordinator{
@@ -56,6 +65,7 @@ func ListCoordinators(ctx context.Context, cl *client.Client) ([]Coordinator, er
 				Address: d.Address, State: coordinatorState(d.Cluster), Index: d.Cluster.AppliedIndex, ID: d.Cluster.SelfId,
 				KeepEndedSeconds: d.Cluster.GetKeepEndedMs() / 1000,
 				Differences:      describeDifferences(all, d), LostLog: hasLostLog(all, d),
+				NotMember: explainNotMember(reference, d.Cluster), Forgotten: describeForgotten(d.Cluster),
 			})
 		}
 	}

@@ -157,6 +157,21 @@ func Found(step int64) Line {
 	return line
 }
 
+// Recalled says that a search of the store has found checkpoints which the log lacked.
+func Recalled(first, last int64) Line {
+	found := fmt.Sprintf("a checkpoint of step %d", first)
+	if last > first {
+		found = fmt.Sprintf("checkpoints from step %d to step %d", first, last)
+	}
+	return Note("the job has found " + found + " in its store, which the coordinators did not know")
+}
+
+// Unsearched says that a new leader could not have a job's store searched.
+func Unsearched(after int64, why string) Line {
+	return Note(fmt.Sprintf("the store could not be searched for checkpoints after step %d that the coordinators lack; "+
+		"if they were restored, use STORE/step-best instead of the job's best checkpoint: %s", after, why))
+}
+
 // LostGeneration says that a worker has come from a generation which the coordinators do not know.
 func LostGeneration(generation uint64) Line {
 	return Note(fmt.Sprintf("the coordinators' state has gone back in time, and lacks a generation %d in which workers have trained; "+

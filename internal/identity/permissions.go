@@ -41,6 +41,7 @@ var permissions = map[string][]Role{
 	rpcpb.SecretService_DeleteSecret_FullMethodName: {Submitter, Admin},
 
 	rpcpb.CoordinatorService_ListQueues_FullMethodName:  {Viewer, Submitter, Admin},
+	rpcpb.QuorumService_GetQuorum_FullMethodName:        {Worker},
 	rpcpb.DemandService_GetDemand_FullMethodName:        {Viewer, Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeQueue_FullMethodName: {Admin},
 

@@ -16,7 +16,7 @@ import (
 // allowed is the table as the documentation has it: the methods of each role.
 var allowed = map[Role][]string{
 	Coordinator: {"Cluster", "AddCoordinator"},
-	Worker:      {"Attach", "Ring", "FetchState", "Ping", "ReportDrained"},
+	Worker:      {"Attach", "Ring", "FetchState", "Ping", "ReportDrained", "GetQuorum"},
 	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage", "GetDemand", "FindStore", "ListFiles", "ReadFile"},
 	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
 		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage", "GetDemand",

@@ -69,6 +69,8 @@ const (
 	EarlyRetention  = V09  // RetentionApplied
 	ContinuedStarts = V09  // JobSubmitted.start
 	ProgramHosts    = V011 // jobs with what.program.host
+	StoreSearches   = V012 // StoreSearched; workers need it for SearchStore
+	ForgottenJobs   = V012 // ForgottenJob; workers need it for Release.forgotten
 )
 
 // The features of workers, with the messages and fields of the protocol that they need.

@@ -88,6 +88,41 @@ func (h Heir) Inherit(ctx context.Context, from, to checkpoints.Store, dir strin
 	return h.describeInheritance(&ranking, present), nil
 }
 
+// ReadOwnRun describes the job's run in its own store up to a step, and returns all its scores. It
+// changes nothing.
+func (h Heir) ReadOwnRun(ctx context.Context, store checkpoints.Store, last ringleader.Step) (*rpcpb.Inheritance, curves.Ranking, error) {
+	var ranking curves.Ranking
+	catalog, err := Read(ctx, store)
+	if err != nil {
+		return nil, ranking, err
+	}
+	own := catalog.Find(h.Origin)
+	present, err := DescribeUpTo(ctx, store, own, h.Spec.What.Digest(), last)
+	if err != nil || len(present) == 0 {
+		return &rpcpb.Inheritance{}, ranking, err
+	}
+	newest := slices.Max(slices.Collect(maps.Keys(present)))
+	dir := present[newest].Directory
+	manifest, _, err := checkpoints.ReadManifest(ctx, store, dir)
+	if err != nil {
+		return nil, ranking, err
+	}
+	record, err := checkpoints.ReadRecord(ctx, store, dir, manifest)
+	if err != nil {
+		return nil, ranking, err
+	}
+	ranking, err = curves.ReadRunRanking(ctx, h.Spec.Metric(), record, newest, curves.StoredRun{Store: store, Run: own.Number()})
+	if ranking.Scores == nil { // as in Inherit
+		return nil, ranking, err
+	}
+	return h.describeInheritance(&ranking, present), ranking, nil
+}
+
+// ScoresStep reports whether the job evaluates or validates a step before its last one.
+func (h Heir) ScoresStep(step ringleader.Step) bool {
+	return h.evaluatesStep(step) || h.ValidateEvery > 0 && step%h.ValidateEvery == 0
+}
+
 // DescribeUpTo returns a run's readable checkpoints of one job up to a step. The run may be nil. Of
 // two checkpoints at one step, it leaves out both, since only one can have led to the later steps.
 func DescribeUpTo(

@@ -185,6 +185,8 @@ type Command struct {
 	//	*Command_JobMoved
 	//	*Command_RetentionApplied
 	//	*Command_StartChosen
+	//	*Command_StoreSearched
+	//	*Command_JobForgotten
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -520,6 +522,24 @@ func (x *Command) GetStartChosen() *StartChosen {
 	return nil
 }
 
+func (x *Command) GetStoreSearched() *StoreSearched {
+	if x != nil {
+		if x, ok := x.Command.(*Command_StoreSearched); ok {
+			return x.StoreSearched
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetJobForgotten() *ForgottenJob {
+	if x != nil {
+		if x, ok := x.Command.(*Command_JobForgotten); ok {
+			return x.JobForgotten
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -648,6 +668,14 @@ type Command_StartChosen struct {
 	StartChosen *StartChosen `protobuf:"bytes,90,opt,name=start_chosen,json=startChosen,proto3,oneof"`
 }
 
+type Command_StoreSearched struct {
+	StoreSearched *StoreSearched `protobuf:"bytes,170,opt,name=store_searched,json=storeSearched,proto3,oneof"`
+}
+
+type Command_JobForgotten struct {
+	JobForgotten *ForgottenJob `protobuf:"bytes,171,opt,name=job_forgotten,json=jobForgotten,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -709,6 +737,10 @@ func (*Command_JobMoved) isCommand_Command() {}
 func (*Command_RetentionApplied) isCommand_Command() {}
 
 func (*Command_StartChosen) isCommand_Command() {}
+
+func (*Command_StoreSearched) isCommand_Command() {}
+
+func (*Command_JobForgotten) isCommand_Command() {}
 
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
@@ -1740,6 +1772,7 @@ type CheckpointCommitted struct {
 	EvaluationError string        `protobuf:"bytes,7,opt,name=evaluation_error,json=evaluationError,proto3" json:"evaluation_error,omitempty"` // of the last evaluation
 	Inherited       []*Checkpoint `protobuf:"bytes,8,rep,name=inherited,proto3" json:"inherited,omitempty"`                                    // see Job.inherited; only with Demand.inherits
 	InheritedMetric *Metric       `protobuf:"bytes,9,opt,name=inherited_metric,json=inheritedMetric,proto3" json:"inherited_metric,omitempty"` // of their scores
+	SearchAfter     *int64        `protobuf:"varint,170,opt,name=search_after,json=searchAfter,proto3,oneof" json:"search_after,omitempty"`    // replaces Job.search_after
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1835,6 +1868,13 @@ func (x *CheckpointCommitted) GetInheritedMetric() *Metric {
 		return x.InheritedMetric
 	}
 	return nil
+}
+
+func (x *CheckpointCommitted) GetSearchAfter() int64 {
+	if x != nil && x.SearchAfter != nil {
+		return *x.SearchAfter
+	}
+	return 0
 }
 
 // CheckpointRefused marks a checkpoint that did not load. No generation resumes from it again.
@@ -2839,6 +2879,8 @@ type Snapshot struct {
 	Secrets       []*Secret              `protobuf:"bytes,30,rep,name=secrets,proto3" json:"secrets,omitempty"`                          // by queue, person and name
 	LogVersion    int32                  `protobuf:"varint,80,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"` // the highest of a VersionAgreed
 	Restore       *Restore               `protobuf:"bytes,120,opt,name=restore,proto3" json:"restore,omitempty"`                         // absent unless version 0.11 or later has restored the state
+	FoundingId    string                 `protobuf:"bytes,170,opt,name=founding_id,json=foundingId,proto3" json:"founding_id,omitempty"` // the first of a VersionAgreed; the id of a restore replaces it
+	Forgotten     []*ForgottenJob        `protobuf:"bytes,171,rep,name=forgotten,proto3" json:"forgotten,omitempty"`                     // oldest first, bounded
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2943,11 +2985,26 @@ func (x *Snapshot) GetRestore() *Restore {
 	return nil
 }
 
+func (x *Snapshot) GetFoundingId() string {
+	if x != nil {
+		return x.FoundingId
+	}
+	return ""
+}
+
+func (x *Snapshot) GetForgotten() []*ForgottenJob {
+	if x != nil {
+		return x.Forgotten
+	}
+	return nil
+}
+
 // Restore describes the newest restore from a backup, which has begun a new cluster.
 type Restore struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // random
 	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	Predecessors  []string               `protobuf:"bytes,170,rep,name=predecessors,proto3" json:"predecessors,omitempty"` // the known ids of the clusters before, oldest first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2996,6 +3053,13 @@ func (x *Restore) GetTimeMs() int64 {
 	return 0
 }
 
+func (x *Restore) GetPredecessors() []string {
+	if x != nil {
+		return x.Predecessors
+	}
+	return nil
+}
+
 // Job is one training run.
 type Job struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -3033,21 +3097,24 @@ type Job struct {
 	Request    *Request      `protobuf:"bytes,24,opt,name=request,proto3" json:"request,omitempty"` // what was submitted under the key, if a DataPinned has changed it since
 	// The spec after the newest JobChanged, or empty. Workers get the submitted one: they need none of
 	// the fields that may change.
-	ChangedSpec   []byte        `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
-	Changes       int32         `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                         // number of JobChanged and RightsRenewed
-	WishReason    string        `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"`  // why no person's wish is to be done. Invariant: only with a wish
-	Metric        *Metric       `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                            // of all scores of the job; absent until a worker has named it
-	Outcome       *Outcome      `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                          // of an archived job; absent if an earlier version has archived the job
-	Deleting      bool          `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                       // see DeletionBegan. Invariant: only if the job has ended
-	Kept          bool          `protobuf:"varint,43,opt,name=kept,proto3" json:"kept,omitempty"`                               // the job does not expire
-	Restored      bool          `protobuf:"varint,44,opt,name=restored,proto3" json:"restored,omitempty"`                       // the record is from a backup, and the store may have later checkpoints
-	Extremes      *Extremes     `protobuf:"bytes,70,opt,name=extremes,proto3" json:"extremes,omitempty"`                        // Invariant: only with a metric
-	Inherited     []*Checkpoint `protobuf:"bytes,71,rep,name=inherited,proto3" json:"inherited,omitempty"`                      // of the resumed run, in the store at the first commit; by step
-	MayMove       bool          `protobuf:"varint,80,opt,name=may_move,json=mayMove,proto3" json:"may_move,omitempty"`          // a person allows a JobMoved, until the job trains, pauses or ends
-	MovedAfter    uint64        `protobuf:"varint,81,opt,name=moved_after,json=movedAfter,proto3" json:"moved_after,omitempty"` // the last generation before the newest JobMoved
-	BeganAfter    uint64        `protobuf:"varint,90,opt,name=began_after,json=beganAfter,proto3" json:"began_after,omitempty"` // the last generation before the job, without a step, began in another class
-	Start         *Start        `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                              // absent if a version before 0.9 has admitted the job
-	Evaluated     []int64       `protobuf:"varint,100,rep,packed,name=evaluated,proto3" json:"evaluated,omitempty"`             // the evaluated steps that have a checkpoint, and the newest others
+	ChangedSpec []byte        `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
+	Changes     int32         `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                         // number of JobChanged and RightsRenewed
+	WishReason  string        `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"`  // why no person's wish is to be done. Invariant: only with a wish
+	Metric      *Metric       `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                            // of all scores of the job; absent until a worker has named it
+	Outcome     *Outcome      `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                          // of an archived job; absent if an earlier version has archived the job
+	Deleting    bool          `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                       // see DeletionBegan. Invariant: only if the job has ended
+	Kept        bool          `protobuf:"varint,43,opt,name=kept,proto3" json:"kept,omitempty"`                               // the job does not expire
+	Restored    bool          `protobuf:"varint,44,opt,name=restored,proto3" json:"restored,omitempty"`                       // the record is from a backup, and the store may have later checkpoints
+	Extremes    *Extremes     `protobuf:"bytes,70,opt,name=extremes,proto3" json:"extremes,omitempty"`                        // Invariant: only with a metric
+	Inherited   []*Checkpoint `protobuf:"bytes,71,rep,name=inherited,proto3" json:"inherited,omitempty"`                      // of the resumed run, in the store at the first commit; by step
+	MayMove     bool          `protobuf:"varint,80,opt,name=may_move,json=mayMove,proto3" json:"may_move,omitempty"`          // a person allows a JobMoved, until the job trains, pauses or ends
+	MovedAfter  uint64        `protobuf:"varint,81,opt,name=moved_after,json=movedAfter,proto3" json:"moved_after,omitempty"` // the last generation before the newest JobMoved
+	BeganAfter  uint64        `protobuf:"varint,90,opt,name=began_after,json=beganAfter,proto3" json:"began_after,omitempty"` // the last generation before the job, without a step, began in another class
+	Start       *Start        `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                              // absent if a version before 0.9 has admitted the job
+	Evaluated   []int64       `protobuf:"varint,100,rep,packed,name=evaluated,proto3" json:"evaluated,omitempty"`             // the evaluated steps that have a checkpoint, and the newest others
+	// The log may lack checkpoints between this step and the newest one, because no member had
+	// searched the store by the newest commit.
+	SearchAfter   *int64 `protobuf:"varint,170,opt,name=search_after,json=searchAfter,proto3,oneof" json:"search_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3355,6 +3422,13 @@ func (x *Job) GetEvaluated() []int64 {
 	return nil
 }
 
+func (x *Job) GetSearchAfter() int64 {
+	if x != nil && x.SearchAfter != nil {
+		return *x.SearchAfter
+	}
+	return 0
+}
+
 // Outcome is what the state keeps of the spec and the histories of an archived job.
 type Outcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3473,7 +3547,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x11logpb/start.proto\x1a\x13logpb/upgrade.proto\"\xae\x12\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x14logpb/recovery.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x11logpb/start.proto\x1a\x13logpb/upgrade.proto\"\xc3\x13\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -3513,7 +3587,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x0eversion_agreed\x18P \x01(\v2 .ringleader.log.v1.VersionAgreedH\x00R\rversionAgreed\x12:\n" +
 	"\tjob_moved\x18Q \x01(\v2\x1b.ringleader.log.v1.JobMovedH\x00R\bjobMoved\x12R\n" +
 	"\x11retention_applied\x18_ \x01(\v2#.ringleader.log.v1.RetentionAppliedH\x00R\x10retentionApplied\x12C\n" +
-	"\fstart_chosen\x18Z \x01(\v2\x1e.ringleader.log.v1.StartChosenH\x00R\vstartChosenB\t\n" +
+	"\fstart_chosen\x18Z \x01(\v2\x1e.ringleader.log.v1.StartChosenH\x00R\vstartChosen\x12J\n" +
+	"\x0estore_searched\x18\xaa\x01 \x01(\v2 .ringleader.log.v1.StoreSearchedH\x00R\rstoreSearched\x12G\n" +
+	"\rjob_forgotten\x18\xab\x01 \x01(\v2\x1f.ringleader.log.v1.ForgottenJobH\x00R\fjobForgottenB\t\n" +
 	"\acommand\"\xc4\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
@@ -3628,7 +3704,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12=\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\v2\x1d.ringleader.log.v1.GenerationR\n" +
-	"generation\"\x80\x03\n" +
+	"generation\"\xba\x03\n" +
 	"\x13CheckpointCommitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12=\n" +
 	"\n" +
@@ -3642,7 +3718,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\astopped\x18\x06 \x01(\tR\astopped\x12)\n" +
 	"\x10evaluation_error\x18\a \x01(\tR\x0fevaluationError\x12;\n" +
 	"\tinherited\x18\b \x03(\v2\x1d.ringleader.log.v1.CheckpointR\tinherited\x12D\n" +
-	"\x10inherited_metric\x18\t \x01(\v2\x19.ringleader.log.v1.MetricR\x0finheritedMetric\"~\n" +
+	"\x10inherited_metric\x18\t \x01(\v2\x19.ringleader.log.v1.MetricR\x0finheritedMetric\x12'\n" +
+	"\fsearch_after\x18\xaa\x01 \x01(\x03H\x00R\vsearchAfter\x88\x01\x01B\x0f\n" +
+	"\r_search_after\"~\n" +
 	"\x11CheckpointRefused\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -3721,7 +3799,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x1d\n" +
 	"\n" +
 	"whole_name\x18\x05 \x01(\bR\twholeName\x12\x12\n" +
-	"\x04undo\x18\x06 \x01(\bR\x04undo\"\xc9\x03\n" +
+	"\x04undo\x18\x06 \x01(\bR\x04undo\"\xab\x04\n" +
 	"\bSnapshot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12*\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\x04jobs\x123\n" +
@@ -3734,11 +3812,15 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\x12\x1f\n" +
 	"\vlog_version\x18P \x01(\x05R\n" +
 	"logVersion\x124\n" +
-	"\arestore\x18x \x01(\v2\x1a.ringleader.log.v1.RestoreR\arestore\"A\n" +
+	"\arestore\x18x \x01(\v2\x1a.ringleader.log.v1.RestoreR\arestore\x12 \n" +
+	"\vfounding_id\x18\xaa\x01 \x01(\tR\n" +
+	"foundingId\x12>\n" +
+	"\tforgotten\x18\xab\x01 \x03(\v2\x1f.ringleader.log.v1.ForgottenJobR\tforgotten\"f\n" +
 	"\aRestore\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\"\x94\f\n" +
+	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12#\n" +
+	"\fpredecessors\x18\xaa\x01 \x03(\tR\fpredecessors\"\xce\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3785,7 +3867,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vbegan_after\x18Z \x01(\x04R\n" +
 	"beganAfter\x12.\n" +
 	"\x05start\x18[ \x01(\v2\x18.ringleader.log.v1.StartR\x05start\x12\x1c\n" +
-	"\tevaluated\x18d \x03(\x03R\tevaluated\"\x8d\x01\n" +
+	"\tevaluated\x18d \x03(\x03R\tevaluated\x12'\n" +
+	"\fsearch_after\x18\xaa\x01 \x01(\x03H\x00R\vsearchAfter\x88\x01\x01B\x0f\n" +
+	"\r_search_after\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +
@@ -3870,21 +3954,23 @@ var file_logpb_log_proto_goTypes = []any{
 	(*VersionAgreed)(nil),       // 40: ringleader.log.v1.VersionAgreed
 	(*JobMoved)(nil),            // 41: ringleader.log.v1.JobMoved
 	(*StartChosen)(nil),         // 42: ringleader.log.v1.StartChosen
-	(*Checkpoint)(nil),          // 43: ringleader.log.v1.Checkpoint
-	(*Start)(nil),               // 44: ringleader.log.v1.Start
-	(*Admission)(nil),           // 45: ringleader.log.v1.Admission
-	(*Worker)(nil),              // 46: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 47: ringleader.log.v1.Generation
-	(*Metric)(nil),              // 48: ringleader.log.v1.Metric
-	(*Mark)(nil),                // 49: ringleader.log.v1.Mark
-	(*Detail)(nil),              // 50: ringleader.log.v1.Detail
-	(*Dispute)(nil),             // 51: ringleader.log.v1.Dispute
-	(*Queue)(nil),               // 52: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 53: ringleader.log.v1.Secret
-	(*Retired)(nil),             // 54: ringleader.log.v1.Retired
-	(*Event)(nil),               // 55: ringleader.log.v1.Event
-	(*Score)(nil),               // 56: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 57: ringleader.log.v1.Extremes
+	(*StoreSearched)(nil),       // 43: ringleader.log.v1.StoreSearched
+	(*ForgottenJob)(nil),        // 44: ringleader.log.v1.ForgottenJob
+	(*Checkpoint)(nil),          // 45: ringleader.log.v1.Checkpoint
+	(*Start)(nil),               // 46: ringleader.log.v1.Start
+	(*Admission)(nil),           // 47: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 48: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 49: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 50: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 51: ringleader.log.v1.Mark
+	(*Detail)(nil),              // 52: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 53: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 54: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 55: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 56: ringleader.log.v1.Retired
+	(*Event)(nil),               // 57: ringleader.log.v1.Event
+	(*Score)(nil),               // 58: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 59: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3918,61 +4004,64 @@ var file_logpb_log_proto_depIdxs = []int32{
 	41, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
 	21, // 29: ringleader.log.v1.Command.retention_applied:type_name -> ringleader.log.v1.RetentionApplied
 	42, // 30: ringleader.log.v1.Command.start_chosen:type_name -> ringleader.log.v1.StartChosen
-	4,  // 31: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	43, // 32: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	44, // 33: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
-	35, // 34: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	45, // 35: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	4,  // 36: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 37: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 38: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	43, // 39: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	46, // 40: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	47, // 41: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	43, // 42: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	43, // 43: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	48, // 44: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	49, // 45: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 46: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	50, // 47: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	50, // 48: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	50, // 49: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	50, // 50: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	48, // 51: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	36, // 52: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	32, // 53: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	51, // 54: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	32, // 55: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	46, // 56: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	29, // 57: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	52, // 58: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	27, // 59: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	53, // 60: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	31, // 61: ringleader.log.v1.Snapshot.restore:type_name -> ringleader.log.v1.Restore
-	4,  // 62: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 63: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 64: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	49, // 65: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	47, // 66: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	43, // 67: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	54, // 68: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	55, // 69: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	56, // 70: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	51, // 71: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	43, // 72: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	34, // 73: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	48, // 74: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	33, // 75: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	57, // 76: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	43, // 77: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	44, // 78: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
-	43, // 79: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	43, // 80: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	81, // [81:81] is the sub-list for method output_type
-	81, // [81:81] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	43, // 31: ringleader.log.v1.Command.store_searched:type_name -> ringleader.log.v1.StoreSearched
+	44, // 32: ringleader.log.v1.Command.job_forgotten:type_name -> ringleader.log.v1.ForgottenJob
+	4,  // 33: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	45, // 34: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	46, // 35: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
+	35, // 36: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	47, // 37: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	4,  // 38: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 39: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 40: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	45, // 41: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	48, // 42: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	49, // 43: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	45, // 44: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	45, // 45: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	50, // 46: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	51, // 47: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 48: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	52, // 49: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	52, // 50: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	52, // 51: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	52, // 52: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	50, // 53: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	36, // 54: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	32, // 55: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	53, // 56: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	32, // 57: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	48, // 58: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	29, // 59: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	54, // 60: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	27, // 61: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	55, // 62: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	31, // 63: ringleader.log.v1.Snapshot.restore:type_name -> ringleader.log.v1.Restore
+	44, // 64: ringleader.log.v1.Snapshot.forgotten:type_name -> ringleader.log.v1.ForgottenJob
+	4,  // 65: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 66: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 67: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	51, // 68: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	49, // 69: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	45, // 70: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	56, // 71: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	57, // 72: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	58, // 73: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	53, // 74: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	45, // 75: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	34, // 76: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	50, // 77: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	33, // 78: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	59, // 79: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	45, // 80: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	46, // 81: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
+	45, // 82: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	45, // 83: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	84, // [84:84] is the sub-list for method output_type
+	84, // [84:84] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -3983,6 +4072,7 @@ func file_logpb_log_proto_init() {
 	file_logpb_admission_proto_init()
 	file_logpb_queue_proto_init()
 	file_logpb_record_proto_init()
+	file_logpb_recovery_proto_init()
 	file_logpb_score_proto_init()
 	file_logpb_secret_proto_init()
 	file_logpb_start_proto_init()
@@ -4019,7 +4109,11 @@ func file_logpb_log_proto_init() {
 		(*Command_JobMoved)(nil),
 		(*Command_RetentionApplied)(nil),
 		(*Command_StartChosen)(nil),
+		(*Command_StoreSearched)(nil),
+		(*Command_JobForgotten)(nil),
 	}
+	file_logpb_log_proto_msgTypes[11].OneofWrappers = []any{}
+	file_logpb_log_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -399,6 +399,7 @@ type Checkpoint struct {
 	Found          bool                   `protobuf:"varint,10,opt,name=found,proto3" json:"found,omitempty"`         // see CheckpointsFound and Job.inherited: it may have had a score
 	Nan            bool                   `protobuf:"varint,11,opt,name=nan,proto3" json:"nan,omitempty"`             // the state of the optimizer has a NaN
 	Inherited      bool                   `protobuf:"varint,12,opt,name=inherited,proto3" json:"inherited,omitempty"` // an earlier job of the run has stored it; the job never falls back to it
+	Unread         bool                   `protobuf:"varint,170,opt,name=unread,proto3" json:"unread,omitempty"`      // a search has found it, so nan is unknown
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -513,6 +514,13 @@ func (x *Checkpoint) GetNan() bool {
 func (x *Checkpoint) GetInherited() bool {
 	if x != nil {
 		return x.Inherited
+	}
+	return false
+}
+
+func (x *Checkpoint) GetUnread() bool {
+	if x != nil {
+		return x.Unread
 	}
 	return false
 }
@@ -960,7 +968,7 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x16\n" +
-	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xe8\x02\n" +
+	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\x81\x03\n" +
 	"\n" +
 	"Checkpoint\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x1c\n" +
@@ -977,7 +985,8 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\x05found\x18\n" +
 	" \x01(\bR\x05found\x12\x10\n" +
 	"\x03nan\x18\v \x01(\bR\x03nan\x12\x1c\n" +
-	"\tinherited\x18\f \x01(\bR\tinheritedB\b\n" +
+	"\tinherited\x18\f \x01(\bR\tinherited\x12\x17\n" +
+	"\x06unread\x18\xaa\x01 \x01(\bR\x06unreadB\b\n" +
 	"\x06_score\"\x92\x01\n" +
 	"\aDispute\x12\x1e\n" +
 	"\n" +

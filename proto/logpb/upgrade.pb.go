@@ -81,6 +81,7 @@ func (x *JobMoved) GetNumericsClass() string {
 type VersionAgreed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LogVersion    int32                  `protobuf:"varint,1,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	FoundingId    string                 `protobuf:"bytes,170,opt,name=founding_id,json=foundingId,proto3" json:"founding_id,omitempty"` // random; it names the cluster, unless that has an id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -122,6 +123,13 @@ func (x *VersionAgreed) GetLogVersion() int32 {
 	return 0
 }
 
+func (x *VersionAgreed) GetFoundingId() string {
+	if x != nil {
+		return x.FoundingId
+	}
+	return ""
+}
+
 var File_logpb_upgrade_proto protoreflect.FileDescriptor
 
 const file_logpb_upgrade_proto_rawDesc = "" +
@@ -129,10 +137,12 @@ const file_logpb_upgrade_proto_rawDesc = "" +
 	"\x13logpb/upgrade.proto\x12\x11ringleader.log.v1\"H\n" +
 	"\bJobMoved\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12%\n" +
-	"\x0enumerics_class\x18\x02 \x01(\tR\rnumericsClass\"0\n" +
+	"\x0enumerics_class\x18\x02 \x01(\tR\rnumericsClass\"R\n" +
 	"\rVersionAgreed\x12\x1f\n" +
 	"\vlog_version\x18\x01 \x01(\x05R\n" +
-	"logVersionB2Z0github.com/ringleader-dev/ringleader/proto/logpbb\x06proto3"
+	"logVersion\x12 \n" +
+	"\vfounding_id\x18\xaa\x01 \x01(\tR\n" +
+	"foundingIdB2Z0github.com/ringleader-dev/ringleader/proto/logpbb\x06proto3"
 
 var (
 	file_logpb_upgrade_proto_rawDescOnce sync.Once

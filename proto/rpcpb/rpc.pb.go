@@ -199,9 +199,11 @@ type ClusterResponse struct {
 	RingGrpc        *bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3,oneof" json:"ring_grpc,omitempty"`                        // flag --ring-transport is grpc; absent before version 0.11
 	// The restore from a backup that has begun the coordinator's cluster. Both fields are unset if
 	// there was none, or if a version before 0.11 has made it.
-	ClusterId     string   `protobuf:"bytes,140,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	RestoredMs    int64    `protobuf:"varint,141,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
-	Replaced      []string `protobuf:"bytes,142,rep,name=replaced,proto3" json:"replaced,omitempty"` // the replaced_address of recent requests
+	ClusterId     string          `protobuf:"bytes,140,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	RestoredMs    int64           `protobuf:"varint,141,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
+	Replaced      []string        `protobuf:"bytes,142,rep,name=replaced,proto3" json:"replaced,omitempty"`                                // the replaced_address of recent requests
+	Lineage       *Lineage        `protobuf:"bytes,170,opt,name=lineage,proto3" json:"lineage,omitempty"`                                  // absent until all coordinators have version 0.12, unless it was restored
+	ForgottenJobs []*ForgottenJob `protobuf:"bytes,171,rep,name=forgotten_jobs,json=forgottenJobs,proto3" json:"forgotten_jobs,omitempty"` // only from the leader to an administrator
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -365,6 +367,20 @@ func (x *ClusterResponse) GetRestoredMs() int64 {
 func (x *ClusterResponse) GetReplaced() []string {
 	if x != nil {
 		return x.Replaced
+	}
+	return nil
+}
+
+func (x *ClusterResponse) GetLineage() *Lineage {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
+}
+
+func (x *ClusterResponse) GetForgottenJobs() []*ForgottenJob {
+	if x != nil {
+		return x.ForgottenJobs
 	}
 	return nil
 }
@@ -766,292 +782,6 @@ func (x *BackUpResponse) GetData() []byte {
 	return nil
 }
 
-// TokenInfo is a person's token. The time of an event that did not happen is 0.
-type TokenInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Serial        string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"` // empty: the name is locked out
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
-	UntilMs       int64                  `protobuf:"varint,4,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"` // when the token expires
-	UsedMs        int64                  `protobuf:"varint,5,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`    // last call
-	Address       string                 `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`                 // of the last caller
-	RevokedMs     int64                  `protobuf:"varint,7,opt,name=revoked_ms,json=revokedMs,proto3" json:"revoked_ms,omitempty"`
-	RevokedBy     string                 `protobuf:"bytes,8,opt,name=revoked_by,json=revokedBy,proto3" json:"revoked_by,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TokenInfo) Reset() {
-	*x = TokenInfo{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TokenInfo) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TokenInfo) ProtoMessage() {}
-
-func (x *TokenInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TokenInfo.ProtoReflect.Descriptor instead.
-func (*TokenInfo) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *TokenInfo) GetSerial() string {
-	if x != nil {
-		return x.Serial
-	}
-	return ""
-}
-
-func (x *TokenInfo) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *TokenInfo) GetRole() string {
-	if x != nil {
-		return x.Role
-	}
-	return ""
-}
-
-func (x *TokenInfo) GetUntilMs() int64 {
-	if x != nil {
-		return x.UntilMs
-	}
-	return 0
-}
-
-func (x *TokenInfo) GetUsedMs() int64 {
-	if x != nil {
-		return x.UsedMs
-	}
-	return 0
-}
-
-func (x *TokenInfo) GetAddress() string {
-	if x != nil {
-		return x.Address
-	}
-	return ""
-}
-
-func (x *TokenInfo) GetRevokedMs() int64 {
-	if x != nil {
-		return x.RevokedMs
-	}
-	return 0
-}
-
-func (x *TokenInfo) GetRevokedBy() string {
-	if x != nil {
-		return x.RevokedBy
-	}
-	return ""
-}
-
-type ListTokensRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListTokensRequest) Reset() {
-	*x = ListTokensRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListTokensRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListTokensRequest) ProtoMessage() {}
-
-func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
-func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{9}
-}
-
-type ListTokensResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tokens        []*TokenInfo           `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListTokensResponse) Reset() {
-	*x = ListTokensResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListTokensResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListTokensResponse) ProtoMessage() {}
-
-func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
-func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *ListTokensResponse) GetTokens() []*TokenInfo {
-	if x != nil {
-		return x.Tokens
-	}
-	return nil
-}
-
-type RevokeTokenRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
-	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the token, if known; for lists
-	// Locks the name out: all its tokens are refused, also later ones. The serial must be empty.
-	WholeName     bool `protobuf:"varint,3,opt,name=whole_name,json=wholeName,proto3" json:"whole_name,omitempty"`
-	Undo          bool `protobuf:"varint,4,opt,name=undo,proto3" json:"undo,omitempty"` // with whole_name: the name is admitted again
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RevokeTokenRequest) Reset() {
-	*x = RevokeTokenRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RevokeTokenRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RevokeTokenRequest) ProtoMessage() {}
-
-func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
-func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *RevokeTokenRequest) GetSerial() string {
-	if x != nil {
-		return x.Serial
-	}
-	return ""
-}
-
-func (x *RevokeTokenRequest) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *RevokeTokenRequest) GetWholeName() bool {
-	if x != nil {
-		return x.WholeName
-	}
-	return false
-}
-
-func (x *RevokeTokenRequest) GetUndo() bool {
-	if x != nil {
-		return x.Undo
-	}
-	return false
-}
-
-type RevokeTokenResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RevokeTokenResponse) Reset() {
-	*x = RevokeTokenResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RevokeTokenResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RevokeTokenResponse) ProtoMessage() {}
-
-func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
-func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{12}
-}
-
 type AddCoordinatorRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1063,7 +793,7 @@ type AddCoordinatorRequest struct {
 
 func (x *AddCoordinatorRequest) Reset() {
 	*x = AddCoordinatorRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[13]
+	mi := &file_rpcpb_rpc_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +805,7 @@ func (x *AddCoordinatorRequest) String() string {
 func (*AddCoordinatorRequest) ProtoMessage() {}
 
 func (x *AddCoordinatorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[13]
+	mi := &file_rpcpb_rpc_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +818,7 @@ func (x *AddCoordinatorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCoordinatorRequest.ProtoReflect.Descriptor instead.
 func (*AddCoordinatorRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{13}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AddCoordinatorRequest) GetId() string {
@@ -1120,7 +850,7 @@ type AddCoordinatorResponse struct {
 
 func (x *AddCoordinatorResponse) Reset() {
 	*x = AddCoordinatorResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[14]
+	mi := &file_rpcpb_rpc_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +862,7 @@ func (x *AddCoordinatorResponse) String() string {
 func (*AddCoordinatorResponse) ProtoMessage() {}
 
 func (x *AddCoordinatorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[14]
+	mi := &file_rpcpb_rpc_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +875,7 @@ func (x *AddCoordinatorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCoordinatorResponse.ProtoReflect.Descriptor instead.
 func (*AddCoordinatorResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{14}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{9}
 }
 
 type RemoveCoordinatorRequest struct {
@@ -1157,7 +887,7 @@ type RemoveCoordinatorRequest struct {
 
 func (x *RemoveCoordinatorRequest) Reset() {
 	*x = RemoveCoordinatorRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[15]
+	mi := &file_rpcpb_rpc_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +899,7 @@ func (x *RemoveCoordinatorRequest) String() string {
 func (*RemoveCoordinatorRequest) ProtoMessage() {}
 
 func (x *RemoveCoordinatorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[15]
+	mi := &file_rpcpb_rpc_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +912,7 @@ func (x *RemoveCoordinatorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveCoordinatorRequest.ProtoReflect.Descriptor instead.
 func (*RemoveCoordinatorRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{15}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveCoordinatorRequest) GetAddress() string {
@@ -1200,7 +930,7 @@ type RemoveCoordinatorResponse struct {
 
 func (x *RemoveCoordinatorResponse) Reset() {
 	*x = RemoveCoordinatorResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[16]
+	mi := &file_rpcpb_rpc_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +942,7 @@ func (x *RemoveCoordinatorResponse) String() string {
 func (*RemoveCoordinatorResponse) ProtoMessage() {}
 
 func (x *RemoveCoordinatorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[16]
+	mi := &file_rpcpb_rpc_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +955,7 @@ func (x *RemoveCoordinatorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveCoordinatorResponse.ProtoReflect.Descriptor instead.
 func (*RemoveCoordinatorResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{16}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{11}
 }
 
 // AttachRequest is a message from a worker to the leader.
@@ -1249,6 +979,8 @@ type AttachRequest struct {
 	//	*AttachRequest_Waiting
 	//	*AttachRequest_Probed
 	//	*AttachRequest_LinkLoad
+	//	*AttachRequest_StoreSearched
+	//	*AttachRequest_Forgotten
 	Message       isAttachRequest_Message `protobuf_oneof:"message"`
 	Gang          *Gang                   `protobuf:"bytes,130,opt,name=gang,proto3" json:"gang,omitempty"` // of the worker when it queued the message; absent if it had none
 	unknownFields protoimpl.UnknownFields
@@ -1257,7 +989,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[17]
+	mi := &file_rpcpb_rpc_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1001,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[17]
+	mi := &file_rpcpb_rpc_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1014,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{17}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AttachRequest) GetMessage() isAttachRequest_Message {
@@ -1436,6 +1168,24 @@ func (x *AttachRequest) GetLinkLoad() *LinkLoad {
 	return nil
 }
 
+func (x *AttachRequest) GetStoreSearched() *StoreSearched {
+	if x != nil {
+		if x, ok := x.Message.(*AttachRequest_StoreSearched); ok {
+			return x.StoreSearched
+		}
+	}
+	return nil
+}
+
+func (x *AttachRequest) GetForgotten() *ForgottenJob {
+	if x != nil {
+		if x, ok := x.Message.(*AttachRequest_Forgotten); ok {
+			return x.Forgotten
+		}
+	}
+	return nil
+}
+
 func (x *AttachRequest) GetGang() *Gang {
 	if x != nil {
 		return x.Gang
@@ -1511,6 +1261,14 @@ type AttachRequest_LinkLoad struct {
 	LinkLoad *LinkLoad `protobuf:"bytes,81,opt,name=link_load,json=linkLoad,proto3,oneof"`
 }
 
+type AttachRequest_StoreSearched struct {
+	StoreSearched *StoreSearched `protobuf:"bytes,170,opt,name=store_searched,json=storeSearched,proto3,oneof"`
+}
+
+type AttachRequest_Forgotten struct {
+	Forgotten *ForgottenJob `protobuf:"bytes,171,opt,name=forgotten,proto3,oneof"`
+}
+
 func (*AttachRequest_Register) isAttachRequest_Message() {}
 
 func (*AttachRequest_Heartbeat) isAttachRequest_Message() {}
@@ -1543,6 +1301,10 @@ func (*AttachRequest_Probed) isAttachRequest_Message() {}
 
 func (*AttachRequest_LinkLoad) isAttachRequest_Message() {}
 
+func (*AttachRequest_StoreSearched) isAttachRequest_Message() {}
+
+func (*AttachRequest_Forgotten) isAttachRequest_Message() {}
+
 // Register introduces a worker. It is the first message of every stream.
 type Register struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1569,14 +1331,16 @@ type Register struct {
 	Knows011       bool                   `protobuf:"varint,150,opt,name=knows011,proto3" json:"knows011,omitempty"`                                                                   // the worker reads the jobs of version 0.11
 	// The worker's release (internal/release). Before version 0.12 it is 0, and only the flags above
 	// tell. Workers keep sending them for earlier leaders.
-	Level         int32 `protobuf:"varint,170,opt,name=level,proto3" json:"level,omitempty"`
+	Level         int32    `protobuf:"varint,170,opt,name=level,proto3" json:"level,omitempty"`
+	Lineage       *Lineage `protobuf:"bytes,171,opt,name=lineage,proto3" json:"lineage,omitempty"`                                   // of the worker's last cluster, with all that it has left for restored ones
+	ClusterFailed bool     `protobuf:"varint,172,opt,name=cluster_failed,json=clusterFailed,proto3" json:"cluster_failed,omitempty"` // the worker has just found that this cluster has no majority
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[18]
+	mi := &file_rpcpb_rpc_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1352,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[18]
+	mi := &file_rpcpb_rpc_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1365,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{18}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Register) GetWorkerId() string {
@@ -1758,6 +1522,20 @@ func (x *Register) GetLevel() int32 {
 	return 0
 }
 
+func (x *Register) GetLineage() *Lineage {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
+}
+
+func (x *Register) GetClusterFailed() bool {
+	if x != nil {
+		return x.ClusterFailed
+	}
+	return false
+}
+
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
 // sends its Holding with every Register, and when it leaves a generation. The fields from left on,
 // except for draining, are set only after the worker has left.
@@ -1789,7 +1567,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[19]
+	mi := &file_rpcpb_rpc_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +1579,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[19]
+	mi := &file_rpcpb_rpc_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +1592,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{19}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Holding) GetJobId() string {
@@ -1923,13 +1701,14 @@ type Heartbeat struct {
 	Load  *Load                  `protobuf:"bytes,2,opt,name=load,proto3" json:"load,omitempty"` // absent if the worker does not measure it
 	// The addresses of all coordinators: in the leader's first answer, and whenever they change.
 	Coordinators  []string `protobuf:"bytes,110,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
+	Lineage       *Lineage `protobuf:"bytes,170,opt,name=lineage,proto3" json:"lineage,omitempty"` // in the leader's first answer after the cluster has got its id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[20]
+	mi := &file_rpcpb_rpc_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +1720,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[20]
+	mi := &file_rpcpb_rpc_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +1733,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{20}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Heartbeat) GetCount() uint64 {
@@ -1978,6 +1757,13 @@ func (x *Heartbeat) GetCoordinators() []string {
 	return nil
 }
 
+func (x *Heartbeat) GetLineage() *Lineage {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
+}
+
 // Dispute means that members held different states of one step, without a majority.
 type Dispute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1989,7 +1775,7 @@ type Dispute struct {
 
 func (x *Dispute) Reset() {
 	*x = Dispute{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[21]
+	mi := &file_rpcpb_rpc_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +1787,7 @@ func (x *Dispute) String() string {
 func (*Dispute) ProtoMessage() {}
 
 func (x *Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[21]
+	mi := &file_rpcpb_rpc_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +1800,7 @@ func (x *Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispute.ProtoReflect.Descriptor instead.
 func (*Dispute) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{21}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Dispute) GetStep() int64 {
@@ -2042,7 +1828,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[22]
+	mi := &file_rpcpb_rpc_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +1840,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[22]
+	mi := &file_rpcpb_rpc_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +1853,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{22}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Noted) GetJobId() string {
@@ -2096,7 +1882,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[23]
+	mi := &file_rpcpb_rpc_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +1894,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[23]
+	mi := &file_rpcpb_rpc_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +1907,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{23}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -2179,7 +1965,7 @@ type Prepared struct {
 
 func (x *Prepared) Reset() {
 	*x = Prepared{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[24]
+	mi := &file_rpcpb_rpc_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +1977,7 @@ func (x *Prepared) String() string {
 func (*Prepared) ProtoMessage() {}
 
 func (x *Prepared) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[24]
+	mi := &file_rpcpb_rpc_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +1990,7 @@ func (x *Prepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepared.ProtoReflect.Descriptor instead.
 func (*Prepared) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{24}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Prepared) GetJobId() string {
@@ -2393,6 +2179,7 @@ type AttachResponse struct {
 	//	*AttachResponse_Drain
 	//	*AttachResponse_Probe
 	//	*AttachResponse_Dismiss
+	//	*AttachResponse_SearchStore
 	Message       isAttachResponse_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2400,7 +2187,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[25]
+	mi := &file_rpcpb_rpc_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2199,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[25]
+	mi := &file_rpcpb_rpc_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2212,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{25}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AttachResponse) GetMessage() isAttachResponse_Message {
@@ -2543,6 +2330,15 @@ func (x *AttachResponse) GetDismiss() *Dismiss {
 	return nil
 }
 
+func (x *AttachResponse) GetSearchStore() *SearchStore {
+	if x != nil {
+		if x, ok := x.Message.(*AttachResponse_SearchStore); ok {
+			return x.SearchStore
+		}
+	}
+	return nil
+}
+
 type isAttachResponse_Message interface {
 	isAttachResponse_Message()
 }
@@ -2595,6 +2391,10 @@ type AttachResponse_Dismiss struct {
 	Dismiss *Dismiss `protobuf:"bytes,100,opt,name=dismiss,proto3,oneof"`
 }
 
+type AttachResponse_SearchStore struct {
+	SearchStore *SearchStore `protobuf:"bytes,170,opt,name=search_store,json=searchStore,proto3,oneof"`
+}
+
 func (*AttachResponse_Registered) isAttachResponse_Message() {}
 
 func (*AttachResponse_Assign) isAttachResponse_Message() {}
@@ -2619,6 +2419,8 @@ func (*AttachResponse_Probe) isAttachResponse_Message() {}
 
 func (*AttachResponse_Dismiss) isAttachResponse_Message() {}
 
+func (*AttachResponse_SearchStore) isAttachResponse_Message() {}
+
 // Drain tells a worker to leave after the present step and to end, as SIGTERM does.
 type Drain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2628,7 +2430,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[26]
+	mi := &file_rpcpb_rpc_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2442,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[26]
+	mi := &file_rpcpb_rpc_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2455,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{26}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{21}
 }
 
 // Prepare tells an idle worker to open the data, build the model and reserve memory for a job that
@@ -2684,7 +2486,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[27]
+	mi := &file_rpcpb_rpc_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +2498,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[27]
+	mi := &file_rpcpb_rpc_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +2511,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{27}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Prepare) GetJobId() string {
@@ -2802,13 +2604,14 @@ type Registered struct {
 	HeartbeatMs   int64                  `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"` // interval for the worker's heartbeats
 	Stores        string                 `protobuf:"bytes,3,opt,name=stores,proto3" json:"stores,omitempty"`                               // the leader's --stores, which the worker hides from programs; may be empty
 	Dismisses     bool                   `protobuf:"varint,100,opt,name=dismisses,proto3" json:"dismisses,omitempty"`                      // the leader knows Register.exit_when_idle_ms
+	Lineage       *Lineage               `protobuf:"bytes,170,opt,name=lineage,proto3" json:"lineage,omitempty"`                           // as in ClusterResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Registered) Reset() {
 	*x = Registered{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[28]
+	mi := &file_rpcpb_rpc_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +2623,7 @@ func (x *Registered) String() string {
 func (*Registered) ProtoMessage() {}
 
 func (x *Registered) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[28]
+	mi := &file_rpcpb_rpc_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +2636,7 @@ func (x *Registered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registered.ProtoReflect.Descriptor instead.
 func (*Registered) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{28}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Registered) GetTerm() uint64 {
@@ -2862,6 +2665,13 @@ func (x *Registered) GetDismisses() bool {
 		return x.Dismisses
 	}
 	return false
+}
+
+func (x *Registered) GetLineage() *Lineage {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
 }
 
 // Assign makes a worker a member of a generation. A worker refuses an assignment that is not newer,
@@ -2899,6 +2709,7 @@ type Assign struct {
 	// as they can after a coordinator of an earlier version has become the leader.
 	RingGrpc      bool   `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
 	CreatedMs     int64  `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 from leaders before version 0.11
+	Owner         string `protobuf:"bytes,170,opt,name=owner,proto3" json:"owner,omitempty"`                           // of the job, for a leader that has forgotten it
 	HostProbe     string `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`  // as in SubmitJobRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2906,7 +2717,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[29]
+	mi := &file_rpcpb_rpc_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +2729,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[29]
+	mi := &file_rpcpb_rpc_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +2742,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{29}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Assign) GetTerm() uint64 {
@@ -3102,6 +2913,13 @@ func (x *Assign) GetCreatedMs() int64 {
 	return 0
 }
 
+func (x *Assign) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 func (x *Assign) GetHostProbe() string {
 	if x != nil {
 		return x.HostProbe
@@ -3120,7 +2938,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[30]
+	mi := &file_rpcpb_rpc_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +2950,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[30]
+	mi := &file_rpcpb_rpc_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +2963,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{30}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -3182,7 +3000,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[31]
+	mi := &file_rpcpb_rpc_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3012,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[31]
+	mi := &file_rpcpb_rpc_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3025,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{31}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Change) GetJobId() string {
@@ -3249,7 +3067,7 @@ type WriteManifest struct {
 
 func (x *WriteManifest) Reset() {
 	*x = WriteManifest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[32]
+	mi := &file_rpcpb_rpc_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3079,7 @@ func (x *WriteManifest) String() string {
 func (*WriteManifest) ProtoMessage() {}
 
 func (x *WriteManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[32]
+	mi := &file_rpcpb_rpc_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3092,7 @@ func (x *WriteManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteManifest.ProtoReflect.Descriptor instead.
 func (*WriteManifest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{32}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WriteManifest) GetJobId() string {
@@ -3341,7 +3159,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[33]
+	mi := &file_rpcpb_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3353,7 +3171,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[33]
+	mi := &file_rpcpb_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3366,7 +3184,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{33}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Committed) GetJobId() string {
@@ -3425,7 +3243,7 @@ type CheckpointAbandoned struct {
 
 func (x *CheckpointAbandoned) Reset() {
 	*x = CheckpointAbandoned{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[34]
+	mi := &file_rpcpb_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3255,7 @@ func (x *CheckpointAbandoned) String() string {
 func (*CheckpointAbandoned) ProtoMessage() {}
 
 func (x *CheckpointAbandoned) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[34]
+	mi := &file_rpcpb_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3268,7 @@ func (x *CheckpointAbandoned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointAbandoned.ProtoReflect.Descriptor instead.
 func (*CheckpointAbandoned) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{34}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CheckpointAbandoned) GetJobId() string {
@@ -3486,13 +3304,14 @@ func (x *CheckpointAbandoned) GetError() string {
 type Release struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Forgotten     bool                   `protobuf:"varint,170,opt,name=forgotten,proto3" json:"forgotten,omitempty"` // the leader does not know the job, so the worker first stores the state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[35]
+	mi := &file_rpcpb_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3323,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[35]
+	mi := &file_rpcpb_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3336,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{35}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Release) GetJobId() string {
@@ -3525,6 +3344,13 @@ func (x *Release) GetJobId() string {
 		return x.JobId
 	}
 	return ""
+}
+
+func (x *Release) GetForgotten() bool {
+	if x != nil {
+		return x.Forgotten
+	}
+	return false
 }
 
 // RingRequest and RingResponse are placeholders: allreduce/grpclink encodes the messages.
@@ -3536,7 +3362,7 @@ type RingRequest struct {
 
 func (x *RingRequest) Reset() {
 	*x = RingRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[36]
+	mi := &file_rpcpb_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3374,7 @@ func (x *RingRequest) String() string {
 func (*RingRequest) ProtoMessage() {}
 
 func (x *RingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[36]
+	mi := &file_rpcpb_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3387,7 @@ func (x *RingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingRequest.ProtoReflect.Descriptor instead.
 func (*RingRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{36}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 type RingResponse struct {
@@ -3572,7 +3398,7 @@ type RingResponse struct {
 
 func (x *RingResponse) Reset() {
 	*x = RingResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[37]
+	mi := &file_rpcpb_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3584,7 +3410,7 @@ func (x *RingResponse) String() string {
 func (*RingResponse) ProtoMessage() {}
 
 func (x *RingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[37]
+	mi := &file_rpcpb_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3597,7 +3423,7 @@ func (x *RingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingResponse.ProtoReflect.Descriptor instead.
 func (*RingResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{37}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 // FetchStateRequest asks for a run of the state's words in canonical order, so that a joiner can
@@ -3614,7 +3440,7 @@ type FetchStateRequest struct {
 
 func (x *FetchStateRequest) Reset() {
 	*x = FetchStateRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[38]
+	mi := &file_rpcpb_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3452,7 @@ func (x *FetchStateRequest) String() string {
 func (*FetchStateRequest) ProtoMessage() {}
 
 func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[38]
+	mi := &file_rpcpb_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3465,7 @@ func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateRequest.ProtoReflect.Descriptor instead.
 func (*FetchStateRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{38}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FetchStateRequest) GetJobId() string {
@@ -3680,7 +3506,7 @@ type FetchStateResponse struct {
 
 func (x *FetchStateResponse) Reset() {
 	*x = FetchStateResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[39]
+	mi := &file_rpcpb_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3692,7 +3518,7 @@ func (x *FetchStateResponse) String() string {
 func (*FetchStateResponse) ProtoMessage() {}
 
 func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[39]
+	mi := &file_rpcpb_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3705,7 +3531,7 @@ func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateResponse.ProtoReflect.Descriptor instead.
 func (*FetchStateResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{39}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FetchStateResponse) GetHeader() *StateHeader {
@@ -3737,7 +3563,7 @@ type StateHeader struct {
 
 func (x *StateHeader) Reset() {
 	*x = StateHeader{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[40]
+	mi := &file_rpcpb_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3575,7 @@ func (x *StateHeader) String() string {
 func (*StateHeader) ProtoMessage() {}
 
 func (x *StateHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[40]
+	mi := &file_rpcpb_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3588,7 @@ func (x *StateHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHeader.ProtoReflect.Descriptor instead.
 func (*StateHeader) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{40}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StateHeader) GetStep() int64 {
@@ -3853,9 +3679,9 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"<\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x12rpcpb/demand.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x14rpcpb/recovery.proto\x1a\x12rpcpb/secret.proto\x1a\x11rpcpb/token.proto\"<\n" +
 	"\x0eClusterRequest\x12*\n" +
-	"\x10replaced_address\x18\x8c\x01 \x01(\tR\x0freplacedAddress\"\xaf\x06\n" +
+	"\x10replaced_address\x18\x8c\x01 \x01(\tR\x0freplacedAddress\"\xaf\a\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3880,7 +3706,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"cluster_id\x18\x8c\x01 \x01(\tR\tclusterId\x12 \n" +
 	"\vrestored_ms\x18\x8d\x01 \x01(\x03R\n" +
 	"restoredMs\x12\x1b\n" +
-	"\breplaced\x18\x8e\x01 \x03(\tR\breplacedB\r\n" +
+	"\breplaced\x18\x8e\x01 \x03(\tR\breplaced\x125\n" +
+	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\x12G\n" +
+	"\x0eforgotten_jobs\x18\xab\x01 \x03(\v2\x1f.ringleader.rpc.v1.ForgottenJobR\rforgottenJobsB\r\n" +
 	"\v_ring_clearB\x10\n" +
 	"\x0e_keep_ended_msB\t\n" +
 	"\a_storesB\x14\n" +
@@ -3922,28 +3750,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x13DrainWorkerResponse\"\x0f\n" +
 	"\rBackUpRequest\"$\n" +
 	"\x0eBackUpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xd7\x01\n" +
-	"\tTokenInfo\x12\x16\n" +
-	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04role\x18\x03 \x01(\tR\x04role\x12\x19\n" +
-	"\buntil_ms\x18\x04 \x01(\x03R\auntilMs\x12\x17\n" +
-	"\aused_ms\x18\x05 \x01(\x03R\x06usedMs\x12\x18\n" +
-	"\aaddress\x18\x06 \x01(\tR\aaddress\x12\x1d\n" +
-	"\n" +
-	"revoked_ms\x18\a \x01(\x03R\trevokedMs\x12\x1d\n" +
-	"\n" +
-	"revoked_by\x18\b \x01(\tR\trevokedBy\"\x13\n" +
-	"\x11ListTokensRequest\"J\n" +
-	"\x12ListTokensResponse\x124\n" +
-	"\x06tokens\x18\x01 \x03(\v2\x1c.ringleader.rpc.v1.TokenInfoR\x06tokens\"s\n" +
-	"\x12RevokeTokenRequest\x12\x16\n" +
-	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
-	"\n" +
-	"whole_name\x18\x03 \x01(\bR\twholeName\x12\x12\n" +
-	"\x04undo\x18\x04 \x01(\bR\x04undo\"\x15\n" +
-	"\x13RevokeTokenResponse\"u\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"u\n" +
 	"\x15AddCoordinatorRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12#\n" +
@@ -3953,7 +3760,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x16AddCoordinatorResponse\"4\n" +
 	"\x18RemoveCoordinatorRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x1b\n" +
-	"\x19RemoveCoordinatorResponse\"\xee\b\n" +
+	"\x19RemoveCoordinatorResponse\"\xfc\t\n" +
 	"\rAttachRequest\x129\n" +
 	"\bregister\x18\x01 \x01(\v2\x1b.ringleader.rpc.v1.RegisterH\x00R\bregister\x12<\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1c.ringleader.rpc.v1.HeartbeatH\x00R\theartbeat\x129\n" +
@@ -3972,9 +3779,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x11checkpoints_found\x18\x14 \x01(\v2#.ringleader.rpc.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x126\n" +
 	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaiting\x123\n" +
 	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
-	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoad\x12,\n" +
+	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoad\x12J\n" +
+	"\x0estore_searched\x18\xaa\x01 \x01(\v2 .ringleader.rpc.v1.StoreSearchedH\x00R\rstoreSearched\x12@\n" +
+	"\tforgotten\x18\xab\x01 \x01(\v2\x1f.ringleader.rpc.v1.ForgottenJobH\x00R\tforgotten\x12,\n" +
 	"\x04gang\x18\x82\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gangB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xde\x06\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xbd\a\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3999,7 +3808,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0fknows_ring_grpc\x18\x82\x01 \x01(\bR\rknowsRingGrpc\x12,\n" +
 	"\x04gang\x18\x8c\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gang\x12\x1b\n" +
 	"\bknows011\x18\x96\x01 \x01(\bR\bknows011\x12\x15\n" +
-	"\x05level\x18\xaa\x01 \x01(\x05R\x05level\x1a8\n" +
+	"\x05level\x18\xaa\x01 \x01(\x05R\x05level\x125\n" +
+	"\alineage\x18\xab\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\x12&\n" +
+	"\x0ecluster_failed\x18\xac\x01 \x01(\bR\rclusterFailed\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4023,11 +3834,12 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\adoubted\x18\f \x03(\x05R\adoubted\x12\x1f\n" +
 	"\vopen_digest\x18\r \x01(\tR\n" +
 	"openDigest\x12\x18\n" +
-	"\arelayed\x18\x0e \x01(\bR\arelayed\"r\n" +
+	"\arelayed\x18\x0e \x01(\bR\arelayed\"\xa9\x01\n" +
 	"\tHeartbeat\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12+\n" +
 	"\x04load\x18\x02 \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\x12\"\n" +
-	"\fcoordinators\x18n \x03(\tR\fcoordinators\"7\n" +
+	"\fcoordinators\x18n \x03(\tR\fcoordinators\x125\n" +
+	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"7\n" +
 	"\aDispute\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x18\n" +
 	"\adigests\x18\x02 \x03(\tR\adigests\"2\n" +
@@ -4073,7 +3885,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05start\x18[ \x01(\v2\x1e.ringleader.rpc.v1.StartChoiceR\x05start\x12\"\n" +
 	"\fprogram_host\x18\x96\x01 \x01(\tR\vprogramHost\x12\x1e\n" +
 	"\n" +
-	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\"\xf6\x05\n" +
+	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\"\xbc\x06\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -4089,7 +3901,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1a.ringleader.rpc.v1.PrepareH\x00R\aprepare\x120\n" +
 	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drain\x120\n" +
 	"\x05probe\x18P \x01(\v2\x18.ringleader.rpc.v1.ProbeH\x00R\x05probe\x126\n" +
-	"\adismiss\x18d \x01(\v2\x1a.ringleader.rpc.v1.DismissH\x00R\adismissB\t\n" +
+	"\adismiss\x18d \x01(\v2\x1a.ringleader.rpc.v1.DismissH\x00R\adismiss\x12D\n" +
+	"\fsearch_store\x18\xaa\x01 \x01(\v2\x1e.ringleader.rpc.v1.SearchStoreH\x00R\vsearchStoreB\t\n" +
 	"\amessage\"\a\n" +
 	"\x05Drain\"\xa2\x03\n" +
 	"\aPrepare\x12\x15\n" +
@@ -4107,13 +3920,14 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"resumeStep\x12\x1e\n" +
 	"\n" +
 	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12\"\n" +
-	"\frecords_host\x18\x97\x01 \x01(\bR\vrecordsHost\"y\n" +
+	"\frecords_host\x18\x97\x01 \x01(\bR\vrecordsHost\"\xb0\x01\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
 	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
-	"\tdismisses\x18d \x01(\bR\tdismisses\"\x80\a\n" +
+	"\tdismisses\x18d \x01(\bR\tdismisses\x125\n" +
+	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\x97\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -4148,7 +3962,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06origin\x18Z \x01(\fR\x06origin\x12\x1c\n" +
 	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpc\x12\x1e\n" +
 	"\n" +
-	"created_ms\x18\x8c\x01 \x01(\x03R\tcreatedMs\x12\x1e\n" +
+	"created_ms\x18\x8c\x01 \x01(\x03R\tcreatedMs\x12\x15\n" +
+	"\x05owner\x18\xaa\x01 \x01(\tR\x05owner\x12\x1e\n" +
 	"\n" +
 	"host_probe\x18\x96\x01 \x01(\tR\thostProbeB\r\n" +
 	"\v_seek_after\"W\n" +
@@ -4186,9 +4001,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\" \n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"?\n" +
 	"\aRelease\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\r\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
+	"\tforgotten\x18\xaa\x01 \x01(\bR\tforgotten\"\r\n" +
 	"\vRingRequest\"\x0e\n" +
 	"\fRingResponse\"j\n" +
 	"\x11FetchStateRequest\x12\x15\n" +
@@ -4267,7 +4083,7 @@ func file_rpcpb_rpc_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_rpc_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_rpcpb_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_rpcpb_rpc_proto_goTypes = []any{
 	(LeftReason)(0),                   // 0: ringleader.rpc.v1.LeftReason
 	(ChangeAction)(0),                 // 1: ringleader.rpc.v1.ChangeAction
@@ -4279,184 +4095,194 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*DrainWorkerResponse)(nil),       // 7: ringleader.rpc.v1.DrainWorkerResponse
 	(*BackUpRequest)(nil),             // 8: ringleader.rpc.v1.BackUpRequest
 	(*BackUpResponse)(nil),            // 9: ringleader.rpc.v1.BackUpResponse
-	(*TokenInfo)(nil),                 // 10: ringleader.rpc.v1.TokenInfo
-	(*ListTokensRequest)(nil),         // 11: ringleader.rpc.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),        // 12: ringleader.rpc.v1.ListTokensResponse
-	(*RevokeTokenRequest)(nil),        // 13: ringleader.rpc.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),       // 14: ringleader.rpc.v1.RevokeTokenResponse
-	(*AddCoordinatorRequest)(nil),     // 15: ringleader.rpc.v1.AddCoordinatorRequest
-	(*AddCoordinatorResponse)(nil),    // 16: ringleader.rpc.v1.AddCoordinatorResponse
-	(*RemoveCoordinatorRequest)(nil),  // 17: ringleader.rpc.v1.RemoveCoordinatorRequest
-	(*RemoveCoordinatorResponse)(nil), // 18: ringleader.rpc.v1.RemoveCoordinatorResponse
-	(*AttachRequest)(nil),             // 19: ringleader.rpc.v1.AttachRequest
-	(*Register)(nil),                  // 20: ringleader.rpc.v1.Register
-	(*Holding)(nil),                   // 21: ringleader.rpc.v1.Holding
-	(*Heartbeat)(nil),                 // 22: ringleader.rpc.v1.Heartbeat
-	(*Dispute)(nil),                   // 23: ringleader.rpc.v1.Dispute
-	(*Noted)(nil),                     // 24: ringleader.rpc.v1.Noted
-	(*JobFailed)(nil),                 // 25: ringleader.rpc.v1.JobFailed
-	(*Prepared)(nil),                  // 26: ringleader.rpc.v1.Prepared
-	(*AttachResponse)(nil),            // 27: ringleader.rpc.v1.AttachResponse
-	(*Drain)(nil),                     // 28: ringleader.rpc.v1.Drain
-	(*Prepare)(nil),                   // 29: ringleader.rpc.v1.Prepare
-	(*Registered)(nil),                // 30: ringleader.rpc.v1.Registered
-	(*Assign)(nil),                    // 31: ringleader.rpc.v1.Assign
-	(*Member)(nil),                    // 32: ringleader.rpc.v1.Member
-	(*Change)(nil),                    // 33: ringleader.rpc.v1.Change
-	(*WriteManifest)(nil),             // 34: ringleader.rpc.v1.WriteManifest
-	(*Committed)(nil),                 // 35: ringleader.rpc.v1.Committed
-	(*CheckpointAbandoned)(nil),       // 36: ringleader.rpc.v1.CheckpointAbandoned
-	(*Release)(nil),                   // 37: ringleader.rpc.v1.Release
-	(*RingRequest)(nil),               // 38: ringleader.rpc.v1.RingRequest
-	(*RingResponse)(nil),              // 39: ringleader.rpc.v1.RingResponse
-	(*FetchStateRequest)(nil),         // 40: ringleader.rpc.v1.FetchStateRequest
-	(*FetchStateResponse)(nil),        // 41: ringleader.rpc.v1.FetchStateResponse
-	(*StateHeader)(nil),               // 42: ringleader.rpc.v1.StateHeader
-	nil,                               // 43: ringleader.rpc.v1.WorkerInfo.LabelEntry
-	nil,                               // 44: ringleader.rpc.v1.Register.LabelEntry
-	(*Load)(nil),                      // 45: ringleader.rpc.v1.Load
-	(*Progress)(nil),                  // 46: ringleader.rpc.v1.Progress
-	(*PartsWritten)(nil),              // 47: ringleader.rpc.v1.PartsWritten
-	(*ManifestWritten)(nil),           // 48: ringleader.rpc.v1.ManifestWritten
-	(*CheckpointFailed)(nil),          // 49: ringleader.rpc.v1.CheckpointFailed
-	(*CheckpointUnusable)(nil),        // 50: ringleader.rpc.v1.CheckpointUnusable
-	(*Evaluated)(nil),                 // 51: ringleader.rpc.v1.Evaluated
-	(*CheckpointsFound)(nil),          // 52: ringleader.rpc.v1.CheckpointsFound
-	(*Waiting)(nil),                   // 53: ringleader.rpc.v1.Waiting
-	(*Probed)(nil),                    // 54: ringleader.rpc.v1.Probed
-	(*LinkLoad)(nil),                  // 55: ringleader.rpc.v1.LinkLoad
-	(*Gang)(nil),                      // 56: ringleader.rpc.v1.Gang
-	(*WorkerLimits)(nil),              // 57: ringleader.rpc.v1.WorkerLimits
-	(*StartChoice)(nil),               // 58: ringleader.rpc.v1.StartChoice
-	(*Probe)(nil),                     // 59: ringleader.rpc.v1.Probe
-	(*Dismiss)(nil),                   // 60: ringleader.rpc.v1.Dismiss
-	(*Clearance)(nil),                 // 61: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 62: ringleader.rpc.v1.JobSecrets
-	(*StartRequest)(nil),              // 63: ringleader.rpc.v1.StartRequest
-	(*CheckpointInfo)(nil),            // 64: ringleader.rpc.v1.CheckpointInfo
-	(*FileInfo)(nil),                  // 65: ringleader.rpc.v1.FileInfo
-	(*Metric)(nil),                    // 66: ringleader.rpc.v1.Metric
-	(*SubmitJobRequest)(nil),          // 67: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 68: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 69: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 70: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 71: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 72: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 73: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 74: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 75: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 76: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 77: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 78: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 79: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 80: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 81: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 82: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 83: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 84: ringleader.rpc.v1.ListQueuesResponse
+	(*AddCoordinatorRequest)(nil),     // 10: ringleader.rpc.v1.AddCoordinatorRequest
+	(*AddCoordinatorResponse)(nil),    // 11: ringleader.rpc.v1.AddCoordinatorResponse
+	(*RemoveCoordinatorRequest)(nil),  // 12: ringleader.rpc.v1.RemoveCoordinatorRequest
+	(*RemoveCoordinatorResponse)(nil), // 13: ringleader.rpc.v1.RemoveCoordinatorResponse
+	(*AttachRequest)(nil),             // 14: ringleader.rpc.v1.AttachRequest
+	(*Register)(nil),                  // 15: ringleader.rpc.v1.Register
+	(*Holding)(nil),                   // 16: ringleader.rpc.v1.Holding
+	(*Heartbeat)(nil),                 // 17: ringleader.rpc.v1.Heartbeat
+	(*Dispute)(nil),                   // 18: ringleader.rpc.v1.Dispute
+	(*Noted)(nil),                     // 19: ringleader.rpc.v1.Noted
+	(*JobFailed)(nil),                 // 20: ringleader.rpc.v1.JobFailed
+	(*Prepared)(nil),                  // 21: ringleader.rpc.v1.Prepared
+	(*AttachResponse)(nil),            // 22: ringleader.rpc.v1.AttachResponse
+	(*Drain)(nil),                     // 23: ringleader.rpc.v1.Drain
+	(*Prepare)(nil),                   // 24: ringleader.rpc.v1.Prepare
+	(*Registered)(nil),                // 25: ringleader.rpc.v1.Registered
+	(*Assign)(nil),                    // 26: ringleader.rpc.v1.Assign
+	(*Member)(nil),                    // 27: ringleader.rpc.v1.Member
+	(*Change)(nil),                    // 28: ringleader.rpc.v1.Change
+	(*WriteManifest)(nil),             // 29: ringleader.rpc.v1.WriteManifest
+	(*Committed)(nil),                 // 30: ringleader.rpc.v1.Committed
+	(*CheckpointAbandoned)(nil),       // 31: ringleader.rpc.v1.CheckpointAbandoned
+	(*Release)(nil),                   // 32: ringleader.rpc.v1.Release
+	(*RingRequest)(nil),               // 33: ringleader.rpc.v1.RingRequest
+	(*RingResponse)(nil),              // 34: ringleader.rpc.v1.RingResponse
+	(*FetchStateRequest)(nil),         // 35: ringleader.rpc.v1.FetchStateRequest
+	(*FetchStateResponse)(nil),        // 36: ringleader.rpc.v1.FetchStateResponse
+	(*StateHeader)(nil),               // 37: ringleader.rpc.v1.StateHeader
+	nil,                               // 38: ringleader.rpc.v1.WorkerInfo.LabelEntry
+	nil,                               // 39: ringleader.rpc.v1.Register.LabelEntry
+	(*Lineage)(nil),                   // 40: ringleader.rpc.v1.Lineage
+	(*ForgottenJob)(nil),              // 41: ringleader.rpc.v1.ForgottenJob
+	(*Load)(nil),                      // 42: ringleader.rpc.v1.Load
+	(*Progress)(nil),                  // 43: ringleader.rpc.v1.Progress
+	(*PartsWritten)(nil),              // 44: ringleader.rpc.v1.PartsWritten
+	(*ManifestWritten)(nil),           // 45: ringleader.rpc.v1.ManifestWritten
+	(*CheckpointFailed)(nil),          // 46: ringleader.rpc.v1.CheckpointFailed
+	(*CheckpointUnusable)(nil),        // 47: ringleader.rpc.v1.CheckpointUnusable
+	(*Evaluated)(nil),                 // 48: ringleader.rpc.v1.Evaluated
+	(*CheckpointsFound)(nil),          // 49: ringleader.rpc.v1.CheckpointsFound
+	(*Waiting)(nil),                   // 50: ringleader.rpc.v1.Waiting
+	(*Probed)(nil),                    // 51: ringleader.rpc.v1.Probed
+	(*LinkLoad)(nil),                  // 52: ringleader.rpc.v1.LinkLoad
+	(*StoreSearched)(nil),             // 53: ringleader.rpc.v1.StoreSearched
+	(*Gang)(nil),                      // 54: ringleader.rpc.v1.Gang
+	(*WorkerLimits)(nil),              // 55: ringleader.rpc.v1.WorkerLimits
+	(*StartChoice)(nil),               // 56: ringleader.rpc.v1.StartChoice
+	(*Probe)(nil),                     // 57: ringleader.rpc.v1.Probe
+	(*Dismiss)(nil),                   // 58: ringleader.rpc.v1.Dismiss
+	(*SearchStore)(nil),               // 59: ringleader.rpc.v1.SearchStore
+	(*Clearance)(nil),                 // 60: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 61: ringleader.rpc.v1.JobSecrets
+	(*StartRequest)(nil),              // 62: ringleader.rpc.v1.StartRequest
+	(*CheckpointInfo)(nil),            // 63: ringleader.rpc.v1.CheckpointInfo
+	(*FileInfo)(nil),                  // 64: ringleader.rpc.v1.FileInfo
+	(*Metric)(nil),                    // 65: ringleader.rpc.v1.Metric
+	(*SubmitJobRequest)(nil),          // 66: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 67: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 68: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 69: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 70: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 71: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 72: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 73: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 74: ringleader.rpc.v1.ListQueuesRequest
+	(*ListTokensRequest)(nil),         // 75: ringleader.rpc.v1.ListTokensRequest
+	(*RevokeTokenRequest)(nil),        // 76: ringleader.rpc.v1.RevokeTokenRequest
+	(*SubmitJobResponse)(nil),         // 77: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 78: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 79: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 80: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 81: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 82: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 83: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 84: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 85: ringleader.rpc.v1.ListQueuesResponse
+	(*ListTokensResponse)(nil),        // 86: ringleader.rpc.v1.ListTokensResponse
+	(*RevokeTokenResponse)(nil),       // 87: ringleader.rpc.v1.RevokeTokenResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
 	5,  // 1: ringleader.rpc.v1.ClusterResponse.workers:type_name -> ringleader.rpc.v1.WorkerInfo
 	5,  // 2: ringleader.rpc.v1.ClusterResponse.drained_workers:type_name -> ringleader.rpc.v1.WorkerInfo
-	43, // 3: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
-	45, // 4: ringleader.rpc.v1.WorkerInfo.load:type_name -> ringleader.rpc.v1.Load
-	10, // 5: ringleader.rpc.v1.ListTokensResponse.tokens:type_name -> ringleader.rpc.v1.TokenInfo
-	20, // 6: ringleader.rpc.v1.AttachRequest.register:type_name -> ringleader.rpc.v1.Register
-	22, // 7: ringleader.rpc.v1.AttachRequest.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	46, // 8: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
-	47, // 9: ringleader.rpc.v1.AttachRequest.parts_written:type_name -> ringleader.rpc.v1.PartsWritten
-	48, // 10: ringleader.rpc.v1.AttachRequest.manifest_written:type_name -> ringleader.rpc.v1.ManifestWritten
-	49, // 11: ringleader.rpc.v1.AttachRequest.checkpoint_failed:type_name -> ringleader.rpc.v1.CheckpointFailed
-	25, // 12: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
-	50, // 13: ringleader.rpc.v1.AttachRequest.checkpoint_unusable:type_name -> ringleader.rpc.v1.CheckpointUnusable
-	51, // 14: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	26, // 15: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
-	21, // 16: ringleader.rpc.v1.AttachRequest.holding:type_name -> ringleader.rpc.v1.Holding
-	24, // 17: ringleader.rpc.v1.AttachRequest.noted:type_name -> ringleader.rpc.v1.Noted
-	52, // 18: ringleader.rpc.v1.AttachRequest.checkpoints_found:type_name -> ringleader.rpc.v1.CheckpointsFound
-	53, // 19: ringleader.rpc.v1.AttachRequest.waiting:type_name -> ringleader.rpc.v1.Waiting
-	54, // 20: ringleader.rpc.v1.AttachRequest.probed:type_name -> ringleader.rpc.v1.Probed
-	55, // 21: ringleader.rpc.v1.AttachRequest.link_load:type_name -> ringleader.rpc.v1.LinkLoad
-	56, // 22: ringleader.rpc.v1.AttachRequest.gang:type_name -> ringleader.rpc.v1.Gang
-	21, // 23: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
-	44, // 24: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
-	57, // 25: ringleader.rpc.v1.Register.limits:type_name -> ringleader.rpc.v1.WorkerLimits
-	56, // 26: ringleader.rpc.v1.Register.gang:type_name -> ringleader.rpc.v1.Gang
-	0,  // 27: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
-	23, // 28: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
-	45, // 29: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
-	58, // 30: ringleader.rpc.v1.Prepared.start:type_name -> ringleader.rpc.v1.StartChoice
-	30, // 31: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	31, // 32: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	33, // 33: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	34, // 34: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	35, // 35: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	37, // 36: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	36, // 37: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 38: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	29, // 39: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	28, // 40: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	59, // 41: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
-	60, // 42: ringleader.rpc.v1.AttachResponse.dismiss:type_name -> ringleader.rpc.v1.Dismiss
-	61, // 43: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	62, // 44: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	63, // 45: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
-	32, // 46: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	61, // 47: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	62, // 48: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	64, // 49: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	64, // 50: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 51: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	65, // 52: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	64, // 53: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	66, // 54: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
-	64, // 55: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	64, // 56: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	42, // 57: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	67, // 58: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	68, // 59: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	69, // 60: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	70, // 61: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	71, // 62: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	72, // 63: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	73, // 64: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	74, // 65: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	75, // 66: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 67: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 68: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 69: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 70: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 71: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 72: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 73: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 74: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	38, // 75: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	40, // 76: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	76, // 77: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	77, // 78: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	78, // 79: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	79, // 80: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	80, // 81: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	81, // 82: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	82, // 83: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	83, // 84: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	84, // 85: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 86: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 87: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 88: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 89: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 90: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 91: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 92: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	27, // 93: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	39, // 94: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	41, // 95: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	77, // [77:96] is the sub-list for method output_type
-	58, // [58:77] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	40, // 3: ringleader.rpc.v1.ClusterResponse.lineage:type_name -> ringleader.rpc.v1.Lineage
+	41, // 4: ringleader.rpc.v1.ClusterResponse.forgotten_jobs:type_name -> ringleader.rpc.v1.ForgottenJob
+	38, // 5: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
+	42, // 6: ringleader.rpc.v1.WorkerInfo.load:type_name -> ringleader.rpc.v1.Load
+	15, // 7: ringleader.rpc.v1.AttachRequest.register:type_name -> ringleader.rpc.v1.Register
+	17, // 8: ringleader.rpc.v1.AttachRequest.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	43, // 9: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
+	44, // 10: ringleader.rpc.v1.AttachRequest.parts_written:type_name -> ringleader.rpc.v1.PartsWritten
+	45, // 11: ringleader.rpc.v1.AttachRequest.manifest_written:type_name -> ringleader.rpc.v1.ManifestWritten
+	46, // 12: ringleader.rpc.v1.AttachRequest.checkpoint_failed:type_name -> ringleader.rpc.v1.CheckpointFailed
+	20, // 13: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
+	47, // 14: ringleader.rpc.v1.AttachRequest.checkpoint_unusable:type_name -> ringleader.rpc.v1.CheckpointUnusable
+	48, // 15: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	21, // 16: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
+	16, // 17: ringleader.rpc.v1.AttachRequest.holding:type_name -> ringleader.rpc.v1.Holding
+	19, // 18: ringleader.rpc.v1.AttachRequest.noted:type_name -> ringleader.rpc.v1.Noted
+	49, // 19: ringleader.rpc.v1.AttachRequest.checkpoints_found:type_name -> ringleader.rpc.v1.CheckpointsFound
+	50, // 20: ringleader.rpc.v1.AttachRequest.waiting:type_name -> ringleader.rpc.v1.Waiting
+	51, // 21: ringleader.rpc.v1.AttachRequest.probed:type_name -> ringleader.rpc.v1.Probed
+	52, // 22: ringleader.rpc.v1.AttachRequest.link_load:type_name -> ringleader.rpc.v1.LinkLoad
+	53, // 23: ringleader.rpc.v1.AttachRequest.store_searched:type_name -> ringleader.rpc.v1.StoreSearched
+	41, // 24: ringleader.rpc.v1.AttachRequest.forgotten:type_name -> ringleader.rpc.v1.ForgottenJob
+	54, // 25: ringleader.rpc.v1.AttachRequest.gang:type_name -> ringleader.rpc.v1.Gang
+	16, // 26: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
+	39, // 27: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
+	55, // 28: ringleader.rpc.v1.Register.limits:type_name -> ringleader.rpc.v1.WorkerLimits
+	54, // 29: ringleader.rpc.v1.Register.gang:type_name -> ringleader.rpc.v1.Gang
+	40, // 30: ringleader.rpc.v1.Register.lineage:type_name -> ringleader.rpc.v1.Lineage
+	0,  // 31: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
+	18, // 32: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
+	42, // 33: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
+	40, // 34: ringleader.rpc.v1.Heartbeat.lineage:type_name -> ringleader.rpc.v1.Lineage
+	56, // 35: ringleader.rpc.v1.Prepared.start:type_name -> ringleader.rpc.v1.StartChoice
+	25, // 36: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	26, // 37: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	28, // 38: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	29, // 39: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	30, // 40: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	32, // 41: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	31, // 42: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	17, // 43: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	24, // 44: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	23, // 45: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	57, // 46: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
+	58, // 47: ringleader.rpc.v1.AttachResponse.dismiss:type_name -> ringleader.rpc.v1.Dismiss
+	59, // 48: ringleader.rpc.v1.AttachResponse.search_store:type_name -> ringleader.rpc.v1.SearchStore
+	60, // 49: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	61, // 50: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	62, // 51: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
+	40, // 52: ringleader.rpc.v1.Registered.lineage:type_name -> ringleader.rpc.v1.Lineage
+	27, // 53: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	60, // 54: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	61, // 55: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	63, // 56: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	63, // 57: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 58: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	64, // 59: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	63, // 60: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	65, // 61: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
+	63, // 62: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	63, // 63: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	37, // 64: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	66, // 65: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	67, // 66: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	68, // 67: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	69, // 68: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	70, // 69: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	71, // 70: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	72, // 71: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	73, // 72: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	74, // 73: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 74: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	10, // 75: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	12, // 76: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 77: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 78: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	75, // 79: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	76, // 80: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	14, // 81: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	33, // 82: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	35, // 83: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	77, // 84: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	78, // 85: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	79, // 86: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	80, // 87: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	81, // 88: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	82, // 89: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	83, // 90: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	84, // 91: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	85, // 92: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 93: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	11, // 94: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	13, // 95: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 96: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 97: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	86, // 98: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	87, // 99: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	22, // 100: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	34, // 101: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	36, // 102: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	84, // [84:103] is the sub-list for method output_type
+	65, // [65:84] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4472,11 +4298,13 @@ func file_rpcpb_rpc_proto_init() {
 	file_rpcpb_limits_proto_init()
 	file_rpcpb_load_proto_init()
 	file_rpcpb_path_proto_init()
+	file_rpcpb_recovery_proto_init()
 	file_rpcpb_secret_proto_init()
+	file_rpcpb_token_proto_init()
 	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[3].OneofWrappers = []any{}
-	file_rpcpb_rpc_proto_msgTypes[13].OneofWrappers = []any{}
-	file_rpcpb_rpc_proto_msgTypes[17].OneofWrappers = []any{
+	file_rpcpb_rpc_proto_msgTypes[8].OneofWrappers = []any{}
+	file_rpcpb_rpc_proto_msgTypes[12].OneofWrappers = []any{
 		(*AttachRequest_Register)(nil),
 		(*AttachRequest_Heartbeat)(nil),
 		(*AttachRequest_Progress)(nil),
@@ -4493,8 +4321,10 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachRequest_Waiting)(nil),
 		(*AttachRequest_Probed)(nil),
 		(*AttachRequest_LinkLoad)(nil),
+		(*AttachRequest_StoreSearched)(nil),
+		(*AttachRequest_Forgotten)(nil),
 	}
-	file_rpcpb_rpc_proto_msgTypes[25].OneofWrappers = []any{
+	file_rpcpb_rpc_proto_msgTypes[20].OneofWrappers = []any{
 		(*AttachResponse_Registered)(nil),
 		(*AttachResponse_Assign)(nil),
 		(*AttachResponse_Change)(nil),
@@ -4507,15 +4337,16 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachResponse_Drain)(nil),
 		(*AttachResponse_Probe)(nil),
 		(*AttachResponse_Dismiss)(nil),
+		(*AttachResponse_SearchStore)(nil),
 	}
-	file_rpcpb_rpc_proto_msgTypes[29].OneofWrappers = []any{}
+	file_rpcpb_rpc_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_rpc_proto_rawDesc), len(file_rpcpb_rpc_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   43,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

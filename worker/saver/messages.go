@@ -87,6 +87,14 @@ func (s *Saver) HandleAbandoned(m *rpcpb.CheckpointAbandoned) {
 	}
 }
 
+// AwaitsCommit reports whether the saver will still tell a leader of the checkpoint of a step.
+func (s *Saver) AwaitsCommit(step ringleader.Step) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isOfStep := func(m *rpcpb.ManifestWritten) bool { return m.Checkpoint.Step == int64(step) }
+	return s.findUnderWay(int64(step)) != nil || slices.ContainsFunc(s.backlog.uncommitted, isOfStep)
+}
+
 // findUnderWay returns the checkpoint of a step, or nil. The caller holds mu.
 func (s *Saver) findUnderWay(step int64) *checkpoint {
 	for _, cp := range s.underWay {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -122,16 +121,8 @@ func formatForkCommand(spec *job.Spec, saved string) string {
 	default: // without its stored source, the job reads the file again
 		words = append(words, "--allow-programs", "--set", "what.program.source=")
 	}
-	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
+	return printable.Command(words)
 }
-
-// plainWord matches what a shell takes literally.
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
 // printNextStep says how to train past the step.
 func (x *Explanation) printNextStep(w io.Writer) {
