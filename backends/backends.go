@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/s3"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
@@ -66,7 +67,12 @@ type Opener struct {
 	Relayed checkpoints.Store
 	// MoreRelayed has further stores like Relayed.
 	MoreRelayed []checkpoints.Store
+	// Copy has the stored files from which programs load; nil: they load from the disk.
+	Copy *project.Copy
+	// StoresFiles makes PinData capture a program's files, as Description.Copy.
+	StoresFiles bool
 
+	files    job.StoredFiles    // names Copy for a worker, which reads it when it opens the program
 	follower *runstore.Follower // see Following
 	// pinModel replaces the part of PinData that opens the program or the data set. Tests set it.
 	pinModel func(context.Context, *job.Spec) (model.Trainable, error)

@@ -22,6 +22,7 @@ func (o Opener) PinJob(ctx context.Context, spec job.Spec, resume string) (job.P
 func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) {
 	spec := r.Spec
 	o.Log = r.Log
+	o.files = r.Files
 	o.NativeHost = o.NativeHost || r.NativeHost
 	if spec.What.HasProgram() && !o.Programs {
 		return job.Pin{}, errors.New("what.program: " + job.NoPrograms)

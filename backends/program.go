@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -28,7 +29,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		}
 		w.Program.Source = string(source)
 	}
-	if err := o.pinProject(ctx, spec); err != nil {
+	began := time.Now()
+	selected, err := o.pinProject(ctx, spec)
+	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if err := spec.Validate(); err != nil { // the file may be too long
@@ -48,6 +51,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	}
 	options := o.programOptions(*spec, data)
 	options.Advise, options.What.Program.DataSample = true, ""
+	options.ListsUsage = o.StoresFiles && w.Program.Archive == ""
 	if options.What.Program.Host, err = o.chooseOwnHost(ctx, *w); err != nil {
 		return nil, err
 	}
@@ -59,6 +63,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		defer origin.Store.Close()
 	}
 	p, err := program.Open(ctx, options)
+	if err != nil && o.Copy != nil {
+		err = adviseOnMove(err)
+	}
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
@@ -91,6 +98,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 			p.Notes = append(p.Notes, nativeHostNote)
 		}
 	}
+	if options.ListsUsage {
+		p.CaptureFiles(selected, began)
+	}
 	return programModel{p.ModelTensors(), p.Description}, nil
 }
 
@@ -106,11 +116,23 @@ func (o Opener) openProgramData(ctx context.Context, dataURL string) (*dataset.D
 // OpenProgram opens the program of a job, on a data set of Ringleader unless data is nil.
 func (o Opener) OpenProgram(ctx context.Context, spec job.Spec, data *dataset.Dataset) (*program.Program, error) {
 	spec.What.Program.DataSample = "" // only workers compare it
-	p, err := program.Open(ctx, o.programOptions(spec, data))
+	p, err := program.Open(ctx, o.trainedOptions(spec, data))
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	return p, nil
+}
+
+// trainedOptions is programOptions for a program whose training is over.
+func (o Opener) trainedOptions(spec job.Spec, data *dataset.Dataset) program.Options {
+	options := o.programOptions(spec, data)
+	options.OnlyStoredFiles = true
+	options.Note = func(text string) {
+		if project.IsWarning(text) {
+			o.printNote(text)
+		}
+	}
+	return options
 }
 
 func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Options {
@@ -121,6 +143,7 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 	options.Data, options.Log, options.OpenStore, options.Impatient = data, o.Log, o.OpenStore, o.Impatient
 	options.User, options.Sandbox, options.Device, options.Debug = o.ProgramUser, o.Sandbox, o.ProgramDevice, o.Debug
 	options.Environment, options.Environments, options.EnvironmentsSize = o.Environment, o.Environments, o.EnvironmentsSize
+	options.Copy, options.Files = o.Copy, o.files
 	return options
 }
 

@@ -70,27 +70,37 @@ func (o Opener) ExportProgram(ctx context.Context, c *Checkpoint, dir string) (e
 	w := &c.Job.What
 	data, closeData, err := o.openProgramData(ctx, w.Data)
 	if err != nil {
-		return fmt.Errorf("what.data: %w", err)
+		return fmt.Errorf("what.data: %w; if it has moved, name its new place with --set what.data=URL", err)
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
-	options := o.programOptions(c.Job, data)
+	if o, err = o.WithCopyOf(ctx, c); err != nil {
+		return err
+	}
+	options := o.trainedOptions(c.Job, data)
 	if options.UseStore = o.useRun(c); !w.Program.Stream {
 		options.What.Program.DataSample = "" // only workers compare it
 	}
 	p, err := program.Open(ctx, options)
 	if err != nil {
-		return exitcode.With(exitcode.Input, err)
+		return exitcode.With(exitcode.Input, adviseOnMove(err))
 	}
 	defer p.Close()
 	switch file := filepath.Base(w.Program.File); {
 	case !p.Exports:
 		err = fmt.Errorf("%s had no function export when it was trained; want --out for the weights", file)
 	case p.Fingerprint != w.DataDigest:
-		err = fmt.Errorf("%s: examples, first parameters or constants differ from those of the training; want the same files", file)
+		err = fmt.Errorf("%s: examples, first parameters or constants differ from those of the training; want the same files, or their new place with --set", file)
 	default:
 		err = p.Export(ctx, c.State, dir)
 	}
 	return exitcode.With(exitcode.Input, err)
+}
+
+// adviseOnMove completes the error of a stored job's program that cannot be opened. A program may
+// report missing data in any way.
+func adviseOnMove(err error) error {
+	return fmt.Errorf("%w. If the data, the project or Python has moved since the training, name the new place with --set, "+
+		"as in what.program.config.NAME=PATH, what.program.file=PATH or how.python=PATH", err)
 }
 
 // TowersOfState is TowersOf for the state of any program.

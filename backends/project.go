@@ -15,26 +15,26 @@ import (
 )
 
 // pinProject stores the hashes of a project that runs in place, and takes over the versions of the
-// run that the job resumes or finds in its store.
-func (o Opener) pinProject(ctx context.Context, spec *job.Spec) error {
+// run that the job resumes or finds in its store. It returns that project, or nil.
+func (o Opener) pinProject(ctx context.Context, spec *job.Spec) (files *project.Project, err error) {
 	p := &spec.What.Program
 	if p.Project != "" {
-		files, err := project.Collect(*p)
+		files, err = project.CollectFrom(o.Copy, *p)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		files.Describe(p)
 	}
 	if run := cmp.Or(o.Resumed, spec.How.Store); p.Environment != "" && run != "" {
 		earlier, err := o.readEarlierJob(ctx, run)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if hasSameRequirements(p, &earlier.Program) {
 			p.Packages = cmp.Or(p.Packages, earlier.Program.Packages)
 		}
 	}
-	return nil
+	return files, nil
 }
 
 // readEarlierJob returns "what" of a run. It is empty if the run is missing or damaged, which

@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/hostprobe"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -25,6 +26,10 @@ type Replayable struct {
 	Numerics    string              // the class of the first readable one; empty: unknown
 	HostProbe   string              // of that checkpoint, see training.Model; empty: unknown
 	IsComplete  bool                // it has trained to its end
+
+	// What the run's last command has submitted; zero: unknown.
+	submitted    job.StoredFiles
+	submittedJob []byte
 }
 
 // FindReplayable is FindRun for a replay. A directory means the last run that it has begun, even if
@@ -36,10 +41,13 @@ func (o Opener) FindReplayable(ctx context.Context, runURL string, named *rpcpb.
 	}
 	r := &Replayable{Store: found.Store, Number: found.Number}
 	submitted := named.GetSpec()
+	r.submitted = project.DecodeRecord(named.GetStoredFiles())
 	if trained := runstore.ReadTrained(runURL); trained != nil && named.GetRun() == 0 {
 		r.Origin = &trained[0].Origin
+		r.submitted = locateRecord(r.Store, r.Origin.Files)
 		submitted = runstore.ReadJobFile(runURL)
 	}
+	r.submittedJob = submitted
 	if run := found.Run; run != nil {
 		r.Origin = run.Origin
 		r.IsComplete = run.IsComplete()

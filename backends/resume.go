@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -83,7 +84,11 @@ func (o Opener) findResume(ctx context.Context, spec job.Spec, r StartRequest, w
 	}
 	switch {
 	case last > 0 && c.Manifest.Step > last:
-		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.Manifest.Step, last))
+		err := fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.Manifest.Step, last)
+		for _, warning := range program.WarnOfForkOrder(ctx, c.Job.What, spec.What, c.Manifest.Step) {
+			err = fmt.Errorf("%w; %s", err, warning)
+		}
+		return Resume{}, exitcode.With(exitcode.Input, err)
 	case last > 0 && c.Manifest.Step == last:
 		fmt.Fprintf(warn, "ringleader: note: %s is at step %d, where the job ends: nothing is left to train\n", runURL, last)
 	case c.Manifest.Job != digest && c.Manifest.Step > 0 && (spec.What.Steps > 0 || !spec.What.EndsWithStream()):

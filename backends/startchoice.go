@@ -84,11 +84,15 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 		}
 	}
 	if err != nil || spec.What.DataDigest == "" {
-		return m, Start{}, err
+		return m, Start{}, o.offerStoredCode(ctx, err, spec.What, s)
 	}
 	start, err := o.followRule(ctx, *spec, s, func() (Resume, error) { return o.findResume(ctx, *spec, s.StartRequest, warn) })
 	start, err = o.blameHostAtStart(ctx, start, err, spec.What, DescribeProgram(m), s)
-	return m, start, err
+	if err == nil {
+		isFork := s.Fork && !start.Continues
+		start.Warnings = append(start.Warnings, o.warnAtStart(ctx, spec.What, DescribeProgram(m), start, isFork)...)
+	}
+	return m, start, o.offerStoredCode(ctx, err, spec.What, s)
 }
 
 // avoidOwnResult keeps a repeated fine-tuning from training on top of its own result. A program's
@@ -243,6 +247,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	origin.Key = s.Key
 	origin.Kept = s.listKept(origin, isExplicit)
 	origin.End = nil
+	origin.Files = job.StoredFiles{} // each worker records those of its own job
 	start.Origin = &origin
 	if start.URL != "" {
 		start.run = &origin

@@ -21,6 +21,32 @@ import (
 // how.stop_at, and what opening it has filled in. Relative paths in set start at the working
 // directory.
 func (o Opener) ReadStoredJob(ctx context.Context, set []string, r StartRequest) (_ job.Spec, notes []string, _ error) {
+	spec, _, notes, err := o.readStoredJob(ctx, set, r)
+	return spec, notes, err
+}
+
+// ReadStoredRun is ReadStoredJob, and also returns the checkpoint's stored files, for Opener.Copy.
+// They are nil if set asks for today's files, by changing the program's file, text or project.
+func (o Opener) ReadStoredRun(ctx context.Context, set []string, r StartRequest) (_ job.Spec, _ *project.Copy, notes []string, _ error) {
+	spec, c, notes, err := o.readStoredJob(ctx, set, r)
+	if err != nil {
+		return spec, nil, nil, err
+	}
+	now, was := &spec.What.Program, &c.Job.What.Program
+	if now.File != was.File || now.Source != was.Source || now.Project != was.Project || now.Include != was.Include {
+		return spec, nil, notes, nil
+	}
+	files, warnings, err := o.ReadCopy(ctx, c)
+	for _, warning := range warnings {
+		o.printNote(warning) // at once, since it may explain why the program does not load
+	}
+	if files != nil {
+		files.Record.OnCluster = false // the new job's leader decides that
+	}
+	return spec, files, notes, err
+}
+
+func (o Opener) readStoredJob(ctx context.Context, set []string, r StartRequest) (_ job.Spec, _ *Checkpoint, notes []string, _ error) {
 	run := r.Resume
 	c, err := o.PeekResumed(ctx, run, r.Store)
 	if r.Store != "" {
@@ -30,10 +56,10 @@ func (o Opener) ReadStoredJob(ctx context.Context, set []string, r StartRequest)
 		}
 	}
 	if c == nil {
-		return job.Spec{}, nil, fmt.Errorf("--resume %s: %w", run, err)
+		return job.Spec{}, nil, nil, fmt.Errorf("--resume %s: %w", run, err)
 	}
 	if c.Job.What.HasProgram() && !o.Programs {
-		return job.Spec{}, nil, exitcode.With(exitcode.Usage, fmt.Errorf("--resume %s: its job has a program, "+
+		return job.Spec{}, nil, nil, exitcode.With(exitcode.Usage, fmt.Errorf("--resume %s: its job has a program, "+
 			"which is code of those who trained it; run it with --allow-programs, or name a job file", run))
 	}
 	o.preferProjectCopy(ctx, c)
@@ -57,12 +83,12 @@ func (o Opener) ReadStoredJob(ctx context.Context, set []string, r StartRequest)
 		err = readSource(&spec)
 	}
 	if err != nil {
-		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("job of %s: %w", c.URL, err))
+		return job.Spec{}, nil, nil, exitcode.With(exitcode.Input, fmt.Errorf("job of %s: %w", c.URL, err))
 	}
 	if c.Job.How.Secrets != "" && spec.How.Secrets == "" {
 		notes = append(notes, "how.secrets is not inherited from the stored job; if the program needs secrets, name yours with --set how.secrets=[NAME]")
 	}
-	return spec, notes, nil
+	return spec, c, notes, nil
 }
 
 // isReplaced reports whether the run of own began with the same request, at a time when the name of

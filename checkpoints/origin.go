@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // OriginName is the file of a checkpoint that holds its Origin. Like OutlineName it is not in the
@@ -39,6 +41,9 @@ type Origin struct {
 	// Kept lists steps that retention spares: the results of earlier jobs in the same store that
 	// the run was not asked to resume.
 	Kept []int64 `json:"kept,omitempty"`
+
+	// Files names the copy of the program's files with which the run wrote the checkpoint.
+	Files job.StoredFiles `json:"files,omitzero"`
 
 	End *End `json:"end,omitempty"` // only in the checkpoint with which a job succeeded
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/internal/object"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // A directory is named after its state, so runs that reach the same state write the same
@@ -55,6 +56,20 @@ func (o *Origin) ListWriters() []*Origin {
 	return writers
 }
 
+// FindFiles returns the stored files with which a run wrote the checkpoint. If run is nil or no
+// writer of it, they are those of the latest writer. o may be nil.
+func (o *Origin) FindFiles(run *Origin) job.StoredFiles {
+	if o == nil {
+		return job.StoredFiles{}
+	}
+	for _, other := range o.Others {
+		if run != nil && other.IsSameRun(run) {
+			return other.Files
+		}
+	}
+	return o.Files
+}
+
 // WriteOrigin records that the run of o has written the checkpoint in dir. Call it before the
 // manifest is written. Other runs stay on record, and so does an earlier result of the same run.
 func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
@@ -65,6 +80,7 @@ func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
 	o.Sharing = Sharing{}
 	if i := slices.IndexFunc(writers, func(w Origin) bool { return w.IsSameRun(&o) }); i >= 0 {
 		old := writers[i]
+		o.Files = cmp.Or(old.Files, o.Files)
 		if old.End != nil {
 			end := *cmp.Or(o.End, old.End)
 			end.Loss = cmp.Or(end.Loss, old.End.Loss)

@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
@@ -37,6 +38,9 @@ type Options struct {
 	Missing      error          // see backends.StartRequest
 	// Program describes the program that was opened for Job, if any. It has the parts of a stream.
 	Program *program.Description
+	// Copy has the stored files from which OpenJob loads the program; nil: it reads the disk.
+	Copy         *project.Copy
+	NoStoreFiles bool // OpenJob neither uses Copy, nor makes one for the run's store
 
 	// Notes are what the user should know about Job. The run shows them first, and in its report.
 	Notes []string

@@ -76,6 +76,9 @@ func (o *Options) OpenJob(ctx context.Context, opener backends.Opener, show *pro
 	if err := o.dropClusterFields(); err != nil {
 		return err
 	}
+	if opener.StoresFiles = !o.NoStoreFiles; opener.StoresFiles {
+		opener.Copy = o.Copy
+	}
 	m, start, err := opener.OpenAtStart(ctx, &o.Job, o.requestStart(ctx, opener), noteWriter{show})
 	if m != nil {
 		o.Program, o.Notes = backends.DescribeProgram(m), append(o.Notes, m.Notes()...)

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -46,7 +47,7 @@ type Report struct {
 	noun        string          // of UsersPerS; empty means "users"
 	curves      []curves.Series // from the store
 	page        string          // the file of WritePage; empty: none was written
-	workerNotes int             // the last of Notes, which Print leaves to the progress
+	workerNotes int             // the last of Notes, which Print mostly leaves to the progress
 	job         *rpcpb.JobInfo  // as the coordinators described it last; nil: no job was submitted
 }
 
@@ -170,8 +171,10 @@ func (r *Report) Print(w io.Writer) error {
 		}
 	}
 	_, err := fmt.Fprintf(w, "time          %.1f s, %.0f %s/s\n", r.Seconds, r.UsersPerS, cmp.Or(r.noun, "users"))
-	for _, n := range r.Notes[:max(0, len(r.Notes)-r.workerNotes)] {
-		_, err = fmt.Fprintf(w, "note          %s\n", n)
+	for i, n := range r.Notes {
+		if i < len(r.Notes)-r.workerNotes || project.IsWarning(n) {
+			_, err = fmt.Fprintf(w, "note          %s\n", n)
+		}
 	}
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runs"
@@ -66,6 +67,7 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	if p.Program != nil {
 		submission.HostProbe = p.Program.HostProbe
 	}
+	submission.StoredFiles = project.EncodeRecord(r.storeFiles(ctx))
 	if submission.Start, err = describeStart(p.start); err != nil {
 		return r.report, err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// readJob reads a job file, or else the job that the checkpoint of Resume stores.
-func (s *Submitter) readJob(ctx context.Context, file, key string, set []string) (spec job.Spec, notes []string, err error) {
+// readJob reads a job file, or else the job that the checkpoint of Resume stores, and its files.
+func (s *Submitter) readJob(ctx context.Context, file, key string, set []string) (spec job.Spec, files *project.Copy, notes []string, err error) {
 	if file != "" || s.Resume == "" {
 		spec, notes, err = backends.ReadJob(file, set)
 	} else {
@@ -24,12 +24,15 @@ func (s *Submitter) readJob(ctx context.Context, file, key string, set []string)
 		if spec.How.Store = backends.FindAssignedStore(set); spec.NameStore(key, job.StoreID) == nil && IsNamed(spec.How.Store) {
 			r.Store = spec.How.Store
 		}
-		spec, notes, err = s.Opener.ReadStoredJob(ctx, set, r)
+		spec, files, notes, err = s.Opener.ReadStoredRun(ctx, set, r)
 	}
 	if err != nil {
 		err = cmp.Or(s.Missing, err)
 	}
-	return spec, notes, err
+	if s.NoStoreFiles {
+		files = nil
+	}
+	return spec, files, notes, err
 }
 
 // NameJobFile names a job in errors. An empty file stands for the job that --resume has stored.

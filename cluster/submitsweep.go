@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -47,6 +48,8 @@ func (s *Submitter) PlanSweep(ctx context.Context, file, key string, axes []stri
 	}
 	defer func(warn io.Writer, onWorker bool) { s.Warn, s.OpenOnWorker = warn, onWorker }(s.Warn, s.OpenOnWorker)
 	s.Warn = &onceWriter{s.Warn, map[string]bool{}}
+	s.copies = map[job.Program]*project.Copy{}
+	defer func() { s.copies = nil }()
 	if err := s.checkSweep(ctx, file, jobs); err != nil {
 		return nil, fmt.Errorf("%w\nnothing was submitted", err)
 	}
@@ -118,6 +121,9 @@ func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJo
 		if j.refusal != nil {
 			return j.blame(j.refusal)
 		}
+		if files := j.prepared.files.copy; j.Existed && !s.Retry && files != nil {
+			s.warnOfRepeat(ctx, cl, j.Sent.JobInfo, files)
+		}
 	}
 	return ctx.Err()
 }
@@ -125,17 +131,21 @@ func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJo
 // askLeader finds out whether the coordinators would refuse a job, or have it already.
 func (j *SweepJob) askLeader(ctx context.Context, cl *client.Client) error {
 	old, err := cl.Check(ctx, j.prepared.SubmitJobRequest)
-	// A job that no worker could open leaves its key to the new one.
-	if j.Existed = old != nil && (old.State != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(old)); j.Existed {
+	if j.Existed = keepsKey(old); j.Existed {
 		j.Sent = &Submitted{JobInfo: old}
 	}
 	j.refusal = exitcode.WithStatus(err)
 	return j.refusal
 }
 
+// keepsKey is false for nil, and for a job that no worker could open, whose key is free again.
+func keepsKey(j *rpcpb.JobInfo) bool {
+	return j != nil && (j.State != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(j))
+}
+
 // readFile checks the fields of a job, and gives it a store of its own below how.store.
 func (j *SweepJob) readFile(ctx context.Context, s *Submitter, file string) error {
-	spec, _, err := s.readJob(ctx, file, "", j.set)
+	spec, _, _, err := s.readJob(ctx, file, "", j.set)
 	if err != nil {
 		return err
 	}
@@ -149,6 +159,8 @@ func (j *SweepJob) readFile(ctx context.Context, s *Submitter, file string) erro
 // workers have to open jobs, one of these goes ahead and must open: most errors are those of all
 // jobs.
 func (s *Submitter) SendSweep(ctx context.Context, jobs []*SweepJob, ids io.Writer) error {
+	defer func(warn io.Writer) { s.Warn = warn }(s.Warn)
+	s.Warn = &onceWriter{s.Warn, map[string]bool{}}
 	send := func(j *SweepJob) error {
 		sent, err := s.sendJob(ctx, j.prepared)
 		if err == nil {

@@ -44,9 +44,11 @@ type Submitter struct {
 	Fork         bool // Resume may be of a job with another "what"
 	Retry        bool // continue a job with the same key if it has failed or was cancelled
 	OpenOnWorker bool // do not open the job on this machine
+	NoStoreFiles bool // store no files but those of what.program.project
 
 	sources  map[place.Place]*source
 	projects map[job.Program]uploadedProject // by the fields that select the files
+	copies   map[job.Program]*project.Copy   // nil outside of a sweep: see shareCopy
 
 	hasSlowStore bool // a store has exceeded dataFilesLimit, so later jobs skip the check
 }
@@ -71,14 +73,14 @@ func (s *Submitter) Submit(ctx context.Context, file, key string) (*Submitted, e
 // preparedJob is a job that is ready to be submitted.
 type preparedJob struct {
 	*rpcpb.SubmitJobRequest
-	onWorker   bool             // this machine has not opened it
-	project    *project.Project // may be nil
-	namesStore bool             // its store may have an earlier attempt
+	onWorker   bool // this machine has not opened it
+	files      jobFiles
+	namesStore bool // its store may have an earlier attempt
 }
 
 // prepareJob checks a job as far as this machine can, and submits nothing.
 func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, key string) (*preparedJob, error) {
-	spec, notes, err := s.readJob(ctx, file, key, set)
+	spec, stored, notes, err := s.readJob(ctx, file, key, set)
 	if err != nil {
 		return nil, err
 	}
@@ -87,11 +89,14 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("%s: %w", NameJobFile(file), err))
 	}
 	program := &spec.What.Program
-	var files *project.Project
+	inPlace := *program
+	files := jobFiles{copy: stored}
+	s.shareCopy(program, &files)
 	if program.Project != "" {
-		if files, err = s.sendProject(ctx, program); err != nil {
+		if files.project, err = s.sendProject(ctx, program, stored); err != nil {
 			return nil, fmt.Errorf("%s: %w", NameJobFile(file), err)
 		}
+		files.copy = nil
 	} else if file == "" && program.Archive != "" {
 		if err := s.adoptProject(ctx, program); err != nil {
 			return nil, err
@@ -107,7 +112,7 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 	onWorker := s.OpenOnWorker || program.HasProject() || program.Environment != "" || spec.How.Secrets != ""
 	var request *rpcpb.SubmitJobRequest
 	if !onWorker {
-		request, err = s.openHere(ctx, file, key, spec)
+		request, err = s.openHere(ctx, file, key, spec, &files)
 		if onWorker = errors.As(err, new(outOfReach)) && ctx.Err() == nil; onWorker {
 			fmt.Fprintf(s.Warn, "note: a worker opens the job, since this machine cannot: %v\n", err)
 		}
@@ -117,6 +122,10 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 	}
 	if err != nil {
 		return nil, err
+	}
+	s.noteUnopened(program, &files)
+	if files.copy == nil && file != "" && filepath.IsAbs(inPlace.File) && !s.NoStoreFiles {
+		files.git = project.ReadGitState(inPlace, files.project)
 	}
 	if onWorker {
 		s.noteUnfinished(ctx, spec.What.Start.From)
@@ -154,7 +163,7 @@ func (s *Submitter) sendJob(ctx context.Context, request *preparedJob) (*Submitt
 			return nil, exitcode.WithStatus(err)
 		}
 	}
-	j, err := cl.Submit(ctx, request.SubmitJobRequest)
+	j, err := s.submitWithFiles(ctx, cl, request)
 	if err != nil {
 		return nil, exitcode.WithStatus(err)
 	}
@@ -165,7 +174,7 @@ func (s *Submitter) sendJob(ctx context.Context, request *preparedJob) (*Submitt
 		}
 	}
 	// A job that no worker could open before is opened again, also if this machine has opened it.
-	return &Submitted{j, isUnopened(j) && (request.onWorker || !request.Unpinned), request.project}, nil
+	return &Submitted{j, isUnopened(j) && (request.onWorker || !request.Unpinned), request.files.project}, nil
 }
 
 // outOfReach is an error that a worker may not have.
@@ -181,7 +190,8 @@ func markOutOfReach(err error) error {
 }
 
 // openHere checks the job, its data, its store and the checkpoint to resume from on this machine.
-func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
+// It adds the files that the program uses to files.
+func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spec, files *jobFiles) (*rpcpb.SubmitJobRequest, error) {
 	start, resume := s.sourceOf(spec.What.Start.From), s.sourceOf(s.Resume)
 	r := backends.StartRequest{StartNames: s.nameStart(spec, key), Resume: cmp.Or(resume.checkpoint, s.Resume), Fork: s.Fork, Missing: s.Missing}
 	// A worker chooses the start. This machine needs an earlier attempt only to open the job
@@ -193,8 +203,13 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
 	impatient, unopened := s.Opener, spec
 	impatient.Impatient = true
+	impatient.Copy, impatient.StoresFiles = files.copy, !s.NoStoreFiles
 	impatient.NativeHost = s.Opener.NativeHost || s.needsNativeHost(ctx, key, spec.What)
 	m, from, err := impatient.OpenAtStart(ctx, &spec, r, s.Warn)
+	if opened := backends.DescribeProgram(m); opened != nil {
+		files.copy = opened.Copy
+		s.shareCopy(&spec.What.Program, files)
+	}
 	switch {
 	case errors.As(err, new(*backends.OpenError)):
 		return nil, markOutOfReach(fmt.Errorf("%s: %w", NameJobFile(file), err))
@@ -301,12 +316,13 @@ type uploadedProject struct {
 	url string
 }
 
-// sendProject uploads the project of a program, and makes the program refer to the upload.
-func (s *Submitter) sendProject(ctx context.Context, program *job.Program) (*project.Project, error) {
+// sendProject uploads the project of a program, and makes the program refer to the upload. The
+// files come from stored, unless that is nil.
+func (s *Submitter) sendProject(ctx context.Context, program *job.Program, stored *project.Copy) (*project.Project, error) {
 	selection := job.Program{File: program.File, Project: program.Project, Include: program.Include, Environment: program.Environment}
 	uploaded, known := s.projects[selection]
 	if !known {
-		files, err := project.Collect(selection)
+		files, err := project.CollectFrom(stored, selection)
 		if err != nil {
 			return nil, exitcode.With(exitcode.Input, err)
 		}

@@ -90,7 +90,7 @@ func refuseCredentials(spec *job.Spec, req *rpcpb.SubmitJobRequest) error {
 		{"how.store", spec.How.Store}, {"how.store", req.StorePlace}, {"resume", req.ResumeUrl},
 		{"resume", req.Start.GetResumeName()}, {"what.start.from", req.Start.GetStartName()},
 		{"what.data", spec.What.Data}, {"what.start.from", spec.What.Start.From},
-		{"what.program.archive", spec.What.Program.Archive},
+		{"what.program.archive", spec.What.Program.Archive}, {"stored_files.archive", req.StoredFiles.GetArchive()},
 	} {
 		_, rest, _ := strings.Cut(p.url, "://")
 		// A slash in a password ends the host early. No bucket has a colon in its name.

@@ -83,6 +83,7 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 func (l *leadership) newPreparation(j *logpb.Job, shards []int32, choosesStart bool) *rpcpb.Prepare {
 	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
 	p.HostProbe = j.Demand.GetHostProbe()
+	p.StoredFiles = describeStoredFiles(j)
 	if state.WaitsForPin(j) {
 		askToPin(l.c.fsm.View(), j, p)
 	} else if state.AwaitsStart(j) && choosesStart {
@@ -147,6 +148,7 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,
 		InheritUrl: state.FindInheritURL(j), Unevaluated: findUnevaluated(j), Unscored: listUnscored(j), SeekAfter: l.findSeekAfter(j),
 		Origin: findOrigin(j), RingGrpc: g.RingGrpc, CreatedMs: g.CreatedMs, Owner: j.Owner, HostProbe: j.Demand.GetHostProbe(),
+		StoredFiles: describeStoredFiles(j),
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

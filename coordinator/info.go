@@ -78,7 +78,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		Owner: j.Owner, Key: j.Key, Queue: j.Demand.Queue,
 		MaxWorkers: j.Demand.MaxWorkers, Unpinned: j.Demand.Unpinned,
 		Archived: state.IsArchived(j), Deleting: j.Deleting, Kept: j.Kept, ExpiresMs: l.findExpiry(j),
-		Run: int32(readRunNumber(j)),
+		Run: int32(readRunNumber(j)), StoredFiles: describeStoredFiles(j),
 	}
 	if m := j.Metric; m != nil {
 		i.Metric = &rpcpb.Metric{Name: m.Name, Lowest: m.Lowest, Guessed: m.Guessed}

@@ -97,6 +97,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	demand.StorePlace, demand.Fork, demand.Admission = j.Demand.StorePlace, j.Demand.Fork && !m.Continues, admission
 	demand.KeepExtremes, demand.Inherits = j.Demand.KeepExtremes, j.Demand.Inherits
 	demand.HostProbe = m.HostProbe
+	demand.StoredFiles = j.Demand.StoredFiles
 	return &logpb.DataPinned{
 		JobId: j.Id, Spec: text, Demand: demand, ResumeUrl: m.ResumeUrl, ResumeStep: m.ResumeStep, Changes: j.Changes,
 		Continues: m.Continues,

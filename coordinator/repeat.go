@@ -52,11 +52,12 @@ func (n *submission) mayReopen(old *logpb.Job) bool {
 }
 
 // reopens reports whether a submission retries the old job, and does not replace it. The old job
-// may have failed for the lack of --fork, and retention may have removed its sources since.
+// may have failed for the lack of --fork or for its files, and retention may have removed its
+// sources since.
 func (n *submission) reopens(old *logpb.Job) bool {
 	chosen := func(s *logpb.Source) bool { return s.Run != s.Checkpoint }
 	return old.Demand.Fork == (n.Fork && n.ResumeUrl != "") && !slices.ContainsFunc(old.Demand.Admission.GetSources(), chosen) &&
-		n.repeats(old)
+		old.Demand.StoredFiles.GetArchive() == n.StoredFiles.GetArchive() && n.repeats(old)
 }
 
 // alignRepeat gives a submission the spec and the resume point of the old job of its key, if they

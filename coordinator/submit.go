@@ -67,6 +67,9 @@ func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry
 	if err := checkProject(ctx, &spec.What.Program, s.c.cfg.Stores, req.Unpinned); err != nil {
 		return nil, err
 	}
+	if err := checkStoredFiles(ctx, req.StoredFiles, &spec.What.Program, s.c.cfg.Stores); err != nil {
+		return nil, err
+	}
 	if req.Spec, err = assignQueue(ctx, &spec, req.Spec); err != nil {
 		return nil, err
 	}
@@ -155,6 +158,7 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 		defer cancel()
 		c.Demand.Inherits = n.l.c.requireLevel(asking, release.Inheritance) == nil
 	}
+	c.Demand.StoredFiles = n.recordStoredFiles(ctx)
 	c.Start = n.describeStart(ctx)
 	if err := n.admitPlaces(ctx, c, &spec); err != nil {
 		return nil, nil, err

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"mime"
 	"net/http"
 
@@ -17,11 +18,12 @@ func (g *Gateway) getProject(w http.ResponseWriter, r *http.Request, s *session)
 	if err != nil {
 		return err
 	}
-	if spec.What.Program.Archive == "" {
+	archive := cmp.Or(spec.What.Program.Archive, j.StoredFiles.GetArchive())
+	if archive == "" {
 		return refuse(http.StatusNotFound, "job %s has no project", j.Id)
 	}
 	answer := &zipAnswer{w: w, name: j.Id + "-project.zip"}
-	err = s.ReadProject(r.Context(), spec.What.Program.Archive, answer)
+	err = s.ReadProject(r.Context(), archive, answer)
 	if !answer.begun {
 		return err
 	}

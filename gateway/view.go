@@ -113,6 +113,7 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 		v.Data.Curves = append(v.Data.Curves, namedCurve{Curve: c})
 	}
 	v.specText = showSpec(j.Spec)
+	v.HasProject = v.HasProject || j.StoredFiles > 1
 	v.jobKind = readKind(j)
 	v.titlePlots(v.Plots)
 	v.orderPlots(v.Plots)

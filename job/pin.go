@@ -17,6 +17,7 @@ type PinRequest struct {
 	Names   *StartNames  // nil: the job does not look for an earlier attempt in its store
 	// NativeHost says that the leader is too old to record Pin.Host.
 	NativeHost bool
+	Files      StoredFiles // that the submitter has stored
 }
 
 // StartNames identify the run that a command asks for, so that the same command can find it again.

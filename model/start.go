@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/tensorname"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -30,9 +31,13 @@ func MatchStart(
 			return nil, fmt.Errorf("what.data: %w", err)
 		}
 	}
+	names := tensorname.Model{}
+	for _, t := range tensors {
+		names.Add(t.Name)
+	}
 	byName := make(map[string]checkpoints.Tensor, len(params))
 	for _, p := range params {
-		byName[p.Name] = p
+		byName[names.Find(p.Name)] = p
 	}
 	for _, t := range tensors {
 		p, ok := byName[t.Name]

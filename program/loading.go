@@ -70,6 +70,11 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 		}
 	}
 	l, what := loader{opener, o}, o.What
+	if o.served != nil {
+		if err := l.call(ctx, *o.served, nil); err != nil {
+			return d, nil, err
+		}
+	}
 	if err = l.loadData(ctx, &d); err != nil {
 		return d, nil, err
 	}
@@ -154,7 +159,7 @@ func (l loader) loadData(ctx context.Context, d *Description) error {
 func (l loader) inspect(ctx context.Context, sampler *Sampler, d *Description) (first []byte, err error) {
 	o, w := l.options, &l.options.What
 	request := pyproc.InspectRequest{
-		Advise: o.Advise, Imports: append([]string{}, o.imports...), Sample: sampledExamples(w.Program.DataSample),
+		Advise: o.Advise, Usage: o.ListsUsage, Imports: append([]string{}, o.imports...), Sample: sampledExamples(w.Program.DataSample),
 		Batch: w.UsersPerShard, Bits: exact.KeptBits(w.Reduction, w.Shards), Statistics: d.stream != nil && d.stream.record.Statistics,
 	}
 	if request.Shards, err = l.chooseInspectedShards(ctx, sampler, d); err != nil {
@@ -167,8 +172,10 @@ func (l loader) inspect(ctx context.Context, sampler *Sampler, d *Description) (
 	defer file.Close()
 	answer := struct {
 		*Description
-		Sites []site
-	}{Description: d}
+		Sites  []site
+		Usage  *project.Usage
+		Served *[]string
+	}{Description: d, Usage: &d.usage, Served: &d.served}
 	began := time.Now()
 	for attempt := 1; ; attempt++ {
 		for i := range request.Shards {

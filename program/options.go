@@ -9,9 +9,11 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -75,6 +77,15 @@ type Options struct {
 	// HostProbe is Description.HostProbe of the machine that has opened the job; empty: unknown.
 	HostProbe string
 
+	// Copy has the stored files from which the program loads. If it is nil, Open reads the copy
+	// that Files names, if any.
+	Copy  *project.Copy
+	Files job.StoredFiles
+	// OnlyStoredFiles keeps all of them in use after the loading, and not only modules and included
+	// files. It is for a model that is trained already.
+	OnlyStoredFiles bool
+	ListsUsage      bool // with Advise: the caller will call CaptureFiles
+
 	arithmetic         arithmetic // of What.Program.Host
 	describesProcessor bool       // the interpreter is only for findArithmetic
 
@@ -84,8 +95,9 @@ type Options struct {
 	sequences *sequences    // of Data
 	scratch   string        // see pyproc.OpenRequest
 	replay    replayFiles
-	access    sandbox.Access      // to the project and the environment
-	redactor  *printable.Redactor // of Secrets
+	served    *pyproc.ServeFilesRequest // nil without Copy
+	access    sandbox.Access            // to the project and the environment
+	redactor  *printable.Redactor       // of Secrets
 }
 
 // OptionsOf returns the options that a job decides. The caller adds those of its machine.

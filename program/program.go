@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/pyenv"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
@@ -89,6 +90,11 @@ type Description struct {
 	Modules map[string]string `json:"modules"`
 	// With Advise: all packages that it imports from elsewhere. For a worker: those of the job.
 	Imports map[string]Import `json:"imports"`
+	// Copy has the files that the job should store: see Program.CaptureFiles. It may be nil.
+	Copy *project.Copy `json:"-"`
+
+	usage  project.Usage // with Options.ListsUsage
+	served []string      // those of Files that Options.Copy has
 
 	inspection time.Duration // how long the first gradients took
 	stream     *openedStream // nil without a stream

@@ -19,8 +19,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
-// setUpProject unpacks the program's project and opens its environment, if it has them. It changes
-// the options so that they name both. Close releases them.
+// setUpProject unpacks the program's project or its stored files, and opens its environment. It
+// changes the options so that they name both. Close releases them.
 func (p *Program) setUpProject(ctx context.Context) error {
 	o, w := &p.options, &p.options.What.Program
 	o.Sandbox = cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
@@ -28,6 +28,8 @@ func (p *Program) setUpProject(ctx context.Context) error {
 		if err := p.unpackProject(ctx); err != nil {
 			return fmt.Errorf("what.program.archive %s: %w", w.Archive, err)
 		}
+	} else if err := p.unpackCopy(ctx); err != nil {
+		return err
 	}
 	if w.Environment != "" {
 		if err := p.openEnvironment(ctx); err != nil {
@@ -101,10 +103,11 @@ func (p *Program) openEnvironment(ctx context.Context) error {
 		Patience: indexWaits * o.Assemble, Heartbeat: o.Heartbeat,
 		Log: cmp.Or(o.Log, slog.New(slog.NewTextHandler(os.Stderr, nil))),
 	}
+	build := o.describeBuild()
 	built, err := cache.Open(ctx, pyenv.Request{
-		Program: *w, Python: o.Python, Access: o.access, Secrets: o.Secrets, CheckLock: o.Advise,
+		Program: build, Python: o.Python, Access: o.access, Secrets: o.Secrets, CheckLock: o.Advise,
 		ReadSources: func() (map[string][]byte, error) {
-			files, err := project.Collect(*w)
+			files, err := project.Collect(build)
 			if err != nil {
 				return nil, err
 			}

@@ -4,9 +4,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/tensorname"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -15,8 +17,10 @@ import (
 // tensor that comes only under an alias gets its first name.
 func (d *Description) DropFrozen(model []checkpoints.RawTensor) []checkpoints.RawTensor {
 	model, given := slices.Clone(model), map[string]bool{}
-	for _, t := range model {
-		given[t.Name] = true
+	names := d.listNames()
+	for i, t := range model {
+		model[i].Name = names.Find(t.Name)
+		given[model[i].Name] = true
 	}
 	for i, t := range model {
 		if name, isAlias := d.Aliases[t.Name]; isAlias && !given[name] {
@@ -37,12 +41,31 @@ func (d *Description) DropFrozen(model []checkpoints.RawTensor) []checkpoints.Ra
 	})
 }
 
+// listNames returns all names under which the program's model has a tensor.
+func (d *Description) listNames() tensorname.Model {
+	names := tensorname.Model{}
+	for _, t := range d.Tensors {
+		names.Add(t.Name)
+	}
+	for _, c := range slices.Concat(d.Constants, d.Model) {
+		names.Add(c.Name)
+	}
+	for _, t := range d.Outline.Extra {
+		names.Add(t.Name)
+	}
+	for _, alias := range slices.Sorted(maps.Keys(d.Aliases)) {
+		names.Add(alias)
+	}
+	return names
+}
+
 // FitTables returns the tensors of the program, in which each table that has more rows than in some
 // weights ends with those of the weights. The notes name both sizes.
 func (d *Description) FitTables(tensors []training.Tensor, weights []checkpoints.Tensor) (_ []training.Tensor, notes []string) {
 	tensors = slices.Clone(tensors)
+	names := d.listNames()
 	for i, t := range tensors {
-		at := slices.IndexFunc(weights, func(w checkpoints.Tensor) bool { return w.Name == t.Name })
+		at := slices.IndexFunc(weights, func(w checkpoints.Tensor) bool { return names.Find(w.Name) == t.Name })
 		if at >= 0 && slices.Contains(d.Embeddings, t.Name) && training.HasMoreRows(t.Shape, weights[at].Shape) {
 			tensors[i].Shape = weights[at].Shape
 			notes = append(notes, training.DescribeGrowth(t.Name, weights[at].Shape, t.Shape))

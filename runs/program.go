@@ -14,6 +14,10 @@ import (
 // openProgram opens the program of a checkpoint. It notes that the program was trained on another
 // data set.
 func openProgram(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, data *dataset.Dataset, warn io.Writer) (*program.Program, error) {
+	opener, err := opener.WithCopyOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	p, err := opener.OpenProgram(ctx, c.Job, data)
 	if err != nil {
 		return nil, fmt.Errorf("open the program of %s: %w", c.URL, err)

@@ -25,6 +25,7 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	options.User, options.Sandbox, options.Device, options.Debug = o.ProgramUser, o.Sandbox, o.ProgramDevice, o.Debug
 	options.Environment, options.Environments, options.EnvironmentsSize = o.Environment, o.Environments, o.CacheLimit.Bytes
 	options.HostProbe = host.HostProbe
+	options.Files = host.Files
 	if spec.What.Data == "" { // the program has a data set of its own
 		s, err := program.OpenSource(ctx, options)
 		if err != nil {

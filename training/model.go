@@ -25,6 +25,8 @@ type Model struct {
 	Inputs json.RawMessage
 	// DataFiles are the files that a program has read, and that no digest covers.
 	DataFiles []checkpoints.DataFile
+	// StoredDataFiles would be DataFiles, but the job has a copy of them.
+	StoredDataFiles []checkpoints.DataFile
 	// HostProbe describes the arithmetic of a program's CPU, for checkpoints. It may be empty.
 	HostProbe string
 

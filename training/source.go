@@ -167,6 +167,7 @@ type Host struct {
 	Job       ringleader.JobID
 	// HostProbe is Model.HostProbe of the machine that has opened the job; empty: unknown.
 	HostProbe string
+	Files     job.StoredFiles // of the job's program
 	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
 	// may call it.
 	Note func(text string)

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -21,9 +22,11 @@ type dataFiles struct {
 }
 
 // readResumed reads the files of the run that continues from the checkpoint in dir, and returns a
-// warning or "". run is the job's number in its own store, or 0.
-func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir string, run int) (warning string) {
-	if len(d.present) == 0 {
+// warning or "". run is the job's number in its own store, or 0. further are stored files, which
+// were data files if the run had no copy.
+func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir string, run int, further ...checkpoints.DataFile) (warning string) {
+	present := slices.Concat(d.present, further)
+	if len(present) == 0 {
 		return ""
 	}
 	var recorded []checkpoints.DataFile
@@ -39,7 +42,7 @@ func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.resumed = recorded
-	return checkpoints.WarnOfDataFiles(recorded, d.present)
+	return checkpoints.WarnOfDataFiles(recorded, present)
 }
 
 // recordOnce gives the job's store the files that the run began with, unless this worker has.

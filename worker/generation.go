@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -81,6 +82,7 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 	g.spec, g.specErr = job.FromCanonical(as.Spec)
 	// The leader has checked it, if there is one.
 	g.origins.origin, _ = checkpoints.DecodeOrigin(as.Origin)
+	g.origins.files = project.RecordInStore(project.DecodeRecord(as.StoredFiles))
 	g.shards = g.shardsOf(0)
 	g.saver = g.newSaver(g.ctx, g)
 	return g

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,11 +110,11 @@ func (g *generation) completeStore(ctx context.Context, store checkpoints.Store)
 	return g.inheritance.inheritOnce(ctx, store)
 }
 
-// copyProject gives the job's store a copy of its uploaded project, without which no checkpoint
-// could be exported after the cluster is gone. A checkpoint is worth more than the copy, so an
-// archive that cannot be read is only logged.
+// copyProject gives the job's store a copy of its uploaded project or stored files, without which
+// no checkpoint could be exported after the cluster is gone. A checkpoint is worth more than the
+// copy, so an archive that cannot be read is only logged.
 func (g *generation) copyProject(ctx context.Context, store checkpoints.Store) error {
-	archive := g.spec.What.Program.Archive
+	archive := cmp.Or(g.spec.What.Program.Archive, g.assign.StoredFiles.GetArchive())
 	if archive == "" {
 		return nil
 	}

@@ -67,6 +67,7 @@ func readStartNames(r *rpcpb.StartRequest) *job.StartNames {
 // originWriter adds the origin of the run to a generation's checkpoints.
 type originWriter struct {
 	origin *checkpoints.Origin             // nil: the leader knows none
+	files  job.StoredFiles                 // of the job
 	end    atomic.Pointer[checkpoints.End] // for the final checkpoint
 }
 
@@ -76,6 +77,7 @@ func (w *originWriter) writeOrigin(ctx context.Context, store checkpoints.Store,
 		return nil
 	}
 	origin := *w.origin
+	origin.Files = w.files
 	if final {
 		origin.End = w.end.Load()
 	}

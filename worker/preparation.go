@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/internal/pins"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -93,7 +94,7 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, ans
 		log := a.cfg.Log.With("job", m.JobId)
 		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{
 			Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log, Secrets: secrets, Names: readStartNames(m.Start),
-			NativeHost: !m.RecordsHost,
+			NativeHost: !m.RecordsHost, Files: project.DecodeRecord(m.StoredFiles),
 		})
 	case a.cfg.PinJob != nil && !m.Fork:
 		pin, err = a.cfg.PinJob(ctx, spec, m.ResumeUrl)

@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/numerics"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -45,7 +46,7 @@ type replica struct {
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,
 // it is a *training.JobError.
-func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, secrets job.Secrets, hostProbe string) (*replica, error) {
+func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, secrets job.Secrets, sent jobMessage) (*replica, error) {
 	cfg, h, note := &a.cfg, &a.heartbeat, a.newNoter(id, secrets)
 	if err := checkISA(spec.What.ISA, cfg.Device.Class()); err != nil {
 		return nil, err
@@ -56,7 +57,7 @@ func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.S
 	source, err := cfg.OpenSource(ctx, spec, training.Host{
 		OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use, Secrets: secrets, Job: id,
 		RunNumber: func() int { return int(run.Load()) },
-		HostProbe: hostProbe,
+		HostProbe: sent.GetHostProbe(), Files: project.DecodeRecord(sent.GetStoredFiles()),
 	})
 	if err != nil {
 		return nil, err
@@ -119,6 +120,7 @@ func (r *replica) close() {
 type jobMessage interface {
 	GetSecrets() *rpcpb.JobSecrets
 	GetHostProbe() string
+	GetStoredFiles() *rpcpb.StoredFiles
 }
 
 // ensureReplica returns the job's replica. It opens the replica if the worker does not have it, and
@@ -135,7 +137,7 @@ func (a *agent) ensureReplica(ctx context.Context, id ringleader.JobID, spec job
 	if err := a.probeStore(ctx, spec.How); err != nil {
 		return nil, err
 	}
-	r, err := a.openReplica(ctx, id, spec, secrets, sent.GetHostProbe())
+	r, err := a.openReplica(ctx, id, spec, secrets, sent)
 	if err != nil {
 		return nil, err
 	}

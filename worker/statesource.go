@@ -83,7 +83,11 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 	}
 	if err == nil && !g.isFork(st) {
 		g.noteOtherNumerics(ctx, store, dir, manifest)
-		warning := g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber())
+		var uncompared []checkpoints.DataFile
+		if g.rank == 0 && !g.noteEditedFiles(ctx, store, dir, manifest) {
+			uncompared = g.replica.source.Model().StoredDataFiles
+		}
+		warning := g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber(), uncompared...)
 		if warning != "" && g.rank == 0 {
 			g.replica.note(warning)
 		}

@@ -228,13 +228,15 @@ func checkpointDigest() *cobra.Command {
 func checkpointExport() *cobra.Command {
 	var asJSON bool
 	var out, dir, data, asOf string
+	var set []string
 	cmd := &cobra.Command{
 		Use: "export RUN", Short: "Write the model of a checkpoint to a safetensors file or a directory",
 		Long: `
 The file contains all of the model's tensors by name, including frozen ones.
 
 With --dir, the function export(model, directory) of the job's program writes the model
-in its own way, for example as a LoRA adapter.
+in its own way, for example as a LoRA adapter. The program loads from the files that
+the run has stored. If its data or Python has moved, --set names the new place.
 
 With --dir and --data, the command exports a PinnerFormer, the item vectors and the
 users' histories, for the PyTorch module in ringleader.pinnerformer.`,
@@ -250,12 +252,18 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 		if data != "" && dir == "" || data == "" && cmd.Flags().Changed("as-of") {
 			return exitcode.With(exitcode.Usage, errors.New("--data and --as-of: want both --dir DIR and --data URL"))
 		}
+		if len(set) > 0 && (dir == "" || data != "") {
+			return exitcode.With(exitcode.Usage, errors.New("--set changes how a program is loaded; expected --dir DIR, and no --data"))
+		}
 		opener := run.opener
 		load, written := opener.LoadCheckpoint, dir+": the model"
 		if dir != "" {
 			load = opener.LoadCheckpointWithJob
 		}
 		c, err := load(cmd.Context(), run.url, cmd.ErrOrStderr())
+		if err == nil && len(set) > 0 {
+			err = setFromHere(&c.Job, set)
+		}
 		if err == nil && data != "" {
 			err = runs.ExportPinnerFormer(cmd.Context(), opener, c, data, asOf, dir, cmd.ErrOrStderr())
 		} else if err == nil && dir != "" {
@@ -275,6 +283,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export, or for --data")
 	f.StringVar(&data, "data", "", "URL: data set whose items and users are exported with a PinnerFormer")
 	f.StringVar(&asOf, "as-of", "end", "TIME: export the actions of --data up to this time, as for embed")
+	f.StringArrayVar(&set, "set", nil, "FIELD=VALUE: with --dir, change a field of the stored job, for example what.program.config.data=/new/place (repeatable)")
 	addProgramsFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)
 }

@@ -186,6 +186,16 @@ func printJob(w io.Writer, j api.Job) error {
 	if spec, err := job.FromCanonical(j.Spec); err == nil && spec.What.Start.From != "" {
 		fmt.Fprintf(t, "started from\t%s\n", printable.Escape(spec.What.Start.From))
 	}
+	if j.StoredFiles > 0 {
+		fmt.Fprintf(t, "stored files\t%d\n", j.StoredFiles)
+	}
+	if j.GitCommit != "" {
+		tree := "clean"
+		if j.GitDirty {
+			tree = "dirty"
+		}
+		fmt.Fprintf(t, "git commit\t%s (%s)\n", printable.Escape(j.GitCommit), tree)
+	}
 	if j.Queue != "" {
 		fmt.Fprintf(t, "queue\t%s\n", j.Queue)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,12 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 		fmt.Fprintln(warn, "no files travel with this job; nothing was submitted")
 	case program.Project == "":
 		listFile(filepath.Base(program.File), len(program.Source))
-		fmt.Fprintln(warn, "only the program's file travels, since the job has no what.program.project; nothing was submitted")
+		if s.noStoreFiles || s.onWorker || program.Environment != "" || spec.How.Secrets != "" {
+			fmt.Fprintln(warn, "only the program's file travels, since the job has no what.program.project; nothing was submitted")
+		} else {
+			fmt.Fprintln(warn, "the job also stores the modules that the program imports, and the small files in git that it reads; "+
+				"a dry run does not load it, and cannot list them; nothing was submitted")
+		}
 	default:
 		files, err := project.Collect(program)
 		if err != nil {
@@ -75,8 +81,8 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 func jobDownload() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
-		Use: "download ID", Short: "Download a job's project into a new directory",
-		Long:    "The project consists of the files that were uploaded with the job. Only the job's owner and administrators can download it.",
+		Use: "download ID", Short: "Download a job's files into a new directory",
+		Long:    "These are the job's uploaded project, or the files that its submission has stored. Only the job's owner and administrators can download them.",
 		Example: "  ringleader job download job-abcdefghij --dir study",
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "DIR: new directory for the files (required)")
@@ -92,9 +98,9 @@ func jobDownload() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		url := spec.What.Program.Archive
+		url := cmp.Or(spec.What.Program.Archive, j.StoredFiles.GetArchive())
 		if url == "" {
-			return exitcode.With(exitcode.Input, fmt.Errorf("job %s has no project; `ringleader job show %[1]s --json` has all that was submitted", j.Id))
+			return exitcode.With(exitcode.Input, fmt.Errorf("job %s has no project or stored files; `ringleader job show %[1]s --json` has all that was submitted", j.Id))
 		}
 		var packed bytes.Buffer
 		if err := cl.ReadProject(ctx, url, &packed); err != nil {
@@ -102,10 +108,11 @@ func jobDownload() *cobra.Command {
 		}
 		files, err := project.Read(&packed, path.Base(url))
 		if err == nil {
+			files.DropIndex()
 			err = files.UnpackNew(dir)
 		}
 		if err != nil {
-			return exitcode.With(exitcode.Input, err)
+			return exitcode.With(exitcode.Input, fmt.Errorf("unpack %s: %w", url, err))
 		}
 		count, _ := files.Size()
 		_, err = fmt.Fprintf(out, "wrote %d files into %s\n", count, dir)

@@ -26,6 +26,7 @@ type submitFlags struct {
 	fork, retry        bool
 	onWorker, dryRun   bool
 	wait, fromScratch  bool
+	noStoreFiles       bool
 	waiting            waitFlags
 }
 
@@ -77,11 +78,12 @@ prints all ids. --key then names the sweep.`,
 	f.StringVar(&s.key, "key", "", "NAME: unique name of the job, which makes a repeated submission harmless")
 	f.BoolVar(&s.retry, "retry", false, "continue the job with this --key if it has failed or was cancelled")
 	f.BoolVar(&s.onWorker, "open-on-worker", false, "let a worker open the job even if this machine could, for example with other versions of Python's packages")
-	f.BoolVar(&s.dryRun, "dry-run", false, "list the files that would be uploaded with the job, and submit nothing")
+	f.BoolVar(&s.dryRun, "dry-run", false, "list the files that the job file selects for upload, without loading the program, and submit nothing")
 	addSetFlag(cmd, &s.set)
 	f.StringArrayVar(&s.sweep, "sweep", nil, "FIELD=VALUE,...: submit a job for each value; commas in brackets or quotes belong to the value (repeatable)")
 	f.StringVar(&s.start, "start-from", "", startUsage)
 	addResumeFlags(cmd, &s.resume, &s.fork, &s.fromScratch)
+	addStoreFilesFlag(cmd, &s.noStoreFiles)
 	allowStoredJob(cmd)
 	s.cluster.registerFlags(cmd)
 	return cmd
@@ -112,6 +114,7 @@ func (s *submitFlags) newSubmitter(ctx context.Context, conn *connection, warn i
 	return &cluster.Submitter{
 		Client: conn.client, Opener: resumed.opener, Warn: warn, Set: s.set, Resume: resumed.url, Fork: s.fork, Retry: s.retry,
 		Names: job.StartNames{ResumeName: s.resume, StartName: s.start, FromScratch: s.fromScratch}, Missing: missing,
+		NoStoreFiles: s.noStoreFiles,
 		JobsOf:       map[string]string{first.url: first.job.GetId(), resumed.url: resumed.job.GetId()},
 		OpenOnWorker: s.onWorker || resumed.isRelayed() || first.isRelayed(),
 	}, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/lab/chaos"
 	"github.com/ringleader-dev/ringleader/program"
@@ -39,11 +40,11 @@ func newLocal() *cobra.Command {
 		Short: "Run a job on a temporary cluster on this machine",
 		Long: `
 FILE is the job file. With --resume you can leave it out, and the job is the one that
-the checkpoint stores. All processes run on this machine and end with the job. The run's
-directory then contains:
+the checkpoint stores, with its stored files. All processes run on this machine and end
+with the job. The run's directory then contains:
 
-  store/        checkpoints, and curves for TensorBoard, unless the job has a
-                how.store
+  store/        checkpoints, the program's files, and curves for TensorBoard,
+                unless the job has a how.store
   logs/         logs of the processes
   loss.csv      loss, learning rate, norm of the gradient and speed of each step
   report.html   curves, generations and faults of the run
@@ -82,6 +83,7 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 	f.StringVar(&l.start, "start-from", "", startUsage)
 	f.Int64Var(&l.stopAt, "stop-at", 0, "STEP: stop after this step, with a checkpoint")
 	addResumeFlags(cmd, &l.Resume, &l.Fork, &l.Names.FromScratch)
+	addStoreFilesFlag(cmd, &l.NoStoreFiles)
 	l.cluster.registerFlags(cmd)
 	f.StringArrayVar(&l.faults, "fault", nil, "FAULT: inject a fault, such as kill:worker:1@20 (repeatable)")
 	addJSONFlag(cmd, &l.json)
@@ -91,7 +93,7 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 }
 
 // printSummary prints a report. If w has shown the notes with the run's progress, it repeats only
-// those that say that the job trains a different loss than its script.
+// those that say that the job trains a different loss than its script, or with other files.
 func printSummary(w io.Writer, report cluster.Report, hasNotes bool) error {
 	if !hasNotes {
 		return report.Print(w)
@@ -100,7 +102,7 @@ func printSummary(w io.Writer, report cluster.Report, hasNotes bool) error {
 	report.Notes = nil
 	err := report.Print(w)
 	for _, note := range notes {
-		if err == nil && program.ChangesLoss(note) {
+		if err == nil && (program.ChangesLoss(note) || project.IsWarning(note)) {
 			_, err = fmt.Fprintf(w, "note          %s\n", note)
 		}
 	}
@@ -147,7 +149,7 @@ func (l *localFlags) readJob(ctx context.Context) (err error) {
 		l.Job, l.Notes, err = backends.ReadJob(l.jobFile, l.set)
 		return err
 	}
-	l.Job, l.Notes, err = opener.ReadStoredJob(ctx, l.set, backends.StartRequest{
+	l.Job, l.Copy, l.Notes, err = opener.ReadStoredRun(ctx, l.set, backends.StartRequest{
 		StartNames: l.Names, Resume: l.Resume, Fork: l.Fork, Store: cmp.Or(backends.FindAssignedStore(l.set), l.Dir),
 	})
 	if err != nil || l.Job.How.Store != "" || !place.Of(backends.FindPlace(l.Resume)).Within(place.Of(backends.FindPlace(l.Dir))) {

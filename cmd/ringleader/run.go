@@ -68,6 +68,7 @@ only the code after fit or train is left to run, and you may have edited the scr
 	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: as for ringleader worker)")
 	f.StringArrayVar(&l.faults, "fault", nil, "FAULT: inject a fault, such as kill:worker:1@20 (repeatable)")
 	addResumeFlags(cmd, &l.Resume, &l.Fork, &l.Names.FromScratch)
+	addStoreFilesFlag(cmd, &l.NoStoreFiles)
 	l.cluster.registerFlags(cmd)
 	return cmd
 }
@@ -264,12 +265,7 @@ func (r *runFlags) openJob(ctx context.Context, derived program.Derived, show *p
 	if err := atomicfile.MkdirAll(l.Dir, 0o777); err != nil {
 		return exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}
-	if err := atomicfile.WriteFile(l.jobFile, derived.Job, 0o666); err != nil {
-		return err
-	}
-	notes, err := checkInputs(l.Dir, l.Program.Files, r.hasRun && !l.Names.FromScratch)
-	l.Notes = append(l.Notes, notes...)
-	return err
+	return atomicfile.WriteFile(l.jobFile, derived.Job, 0o666)
 }
 
 // listResult returns the job's last checkpoint, and those that it keeps for their scores.

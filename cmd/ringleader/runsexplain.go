@@ -140,14 +140,10 @@ func (e *explainFlags) adaptJob(stored job.Spec, notes io.Writer) (job.Spec, err
 		return job.Spec{}, exitcode.With(exitcode.Usage,
 			errors.New("a replay runs the code that is stored with the run; if you trust that code, pass --allow-programs"))
 	}
-	here, err := os.Getwd()
-	if err != nil {
-		return job.Spec{}, err
-	}
 	spec := stored
 	spec.How.Secrets = "" // a stored job must not choose which of this user's variables it gets
-	if err := job.SetIn(&spec, here, e.set...); err != nil {
-		return job.Spec{}, exitcode.With(exitcode.Usage, err)
+	if err := setFromHere(&spec, e.set); err != nil {
+		return job.Spec{}, err
 	}
 	if spec.What.Digest() != stored.What.Digest() {
 		return job.Spec{}, exitcode.With(exitcode.Usage,

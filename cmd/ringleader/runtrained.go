@@ -73,6 +73,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 		fmt.Fprintf(warn, "warning: the code has been edited since%s. The model is that of the earlier code; "+
 			"to train with the edits, use another --dir without --resume\n", edits)
 	}
+	printNotes(warn, compareStoredFiles(ctx, c, now.Program.File))
 	printNotes(warn, compareDataFiles(ctx, c.URL))
 	l.Job = c.Job
 	return checkExamples(backends.DescribeProgram(m), derived, now.Program.File)

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 const startUsage = "RUN: take the initial weights from this run or checkpoint; the job begins at step 0, with a new schedule"
@@ -36,6 +38,10 @@ func allowStoredJob(cmd *cobra.Command) {
 		}
 		return check(cmd, args)
 	}
+}
+
+func addStoreFilesFlag(cmd *cobra.Command, isOff *bool) {
+	cmd.Flags().BoolVar(isOff, "no-store-files", false, "keep no copy of the program's modules and configuration; workers read them from the disk")
 }
 
 // findOrigin is findRun for --resume or --start-from. A run that continues needs its source no
@@ -80,4 +86,13 @@ func (l *localFlags) findOrigins(ctx context.Context) (end func(error) error) {
 		}
 		return err
 	}
+}
+
+// setFromHere applies --set to a stored job. Relative paths start at the working directory.
+func setFromHere(spec *job.Spec, set []string) error {
+	here, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	return exitcode.With(exitcode.Usage, job.SetIn(spec, here, set...))
 }

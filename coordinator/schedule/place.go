@@ -53,6 +53,7 @@ func (r *reconciler) createGeneration(c *claim, g *logpb.Generation, causes ...h
 		g.Reason, r.out.Warnings = g.Reason+"; "+warning, append(r.out.Warnings, warning)
 	}
 	r.chooseTransport(g)
+	r.noteUnservedFiles(c, g)
 	r.addCommand(&logpb.Command{Command: &logpb.Command_GenerationCreated{GenerationCreated: &logpb.GenerationCreated{JobId: c.Id, Generation: g}}})
 }
 

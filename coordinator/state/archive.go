@@ -81,6 +81,7 @@ func Archived(j *logpb.Job) *logpb.Job {
 	a.Demand.Admission, a.Kept, a.Extremes = j.Demand.Admission, j.Kept, j.Extremes
 	a.Demand.Queue, a.Demand.StorePlace, a.Mark, a.Metric = j.Demand.Queue, j.Demand.StorePlace, j.Mark, j.Metric
 	a.Demand.Inherits = j.Demand.Inherits
+	a.Demand.StoredFiles = j.Demand.StoredFiles
 	a.Outcome = &logpb.Outcome{Newest: NewestCheckpoint(j), Best: BestCheckpoint(j), Archive: ProjectOf(j)}
 	return a
 }
@@ -98,14 +99,14 @@ func ListCheckpoints(j *logpb.Job) []*logpb.Checkpoint {
 	}
 }
 
-// ProjectOf returns the job's what.program.archive. It is empty without a project, and if an
-// earlier version has archived the job.
+// ProjectOf returns the job's what.program.archive, or the archive of its stored files. It is empty
+// without either, and if an earlier version has archived the job.
 func ProjectOf(j *logpb.Job) string {
 	var spec struct {
 		What struct{ Program struct{ Archive string } }
 	}
 	_ = json.Unmarshal(j.Spec, &spec) // an archived job has no spec
-	return cmp.Or(spec.What.Program.Archive, j.Outcome.GetArchive())
+	return cmp.Or(spec.What.Program.Archive, j.Demand.GetStoredFiles().GetArchive(), j.Outcome.GetArchive())
 }
 
 // archiveOldJobs is the rule before UpkeepBegan. It archives the ended jobs above MaxEndedJobs that

@@ -54,6 +54,11 @@ type Job struct {
 	// Expires is when --keep-ended will delete the job. It is missing if that will not happen.
 	Expires time.Time `json:"expires,omitzero"`
 	Kept    bool      `json:"kept,omitempty"` // a person has exempted the job from that
+	// StoredFiles counts the files in the copy that the submission has stored. It is missing for an
+	// uploaded project.
+	StoredFiles int    `json:"stored_files,omitempty"`
+	GitCommit   string `json:"git_commit,omitempty"` // of the program's repository
+	GitDirty    bool   `json:"git_dirty,omitempty"`  // its files differed from that commit
 }
 
 // Store returns the job's how.store, which is empty without a spec.
@@ -179,6 +184,8 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 		})
 	}
 	o.Archived, o.Deleting, o.Kept = j.Archived, j.Deleting, j.Kept
+	o.StoredFiles = int(j.StoredFiles.GetCount())
+	o.GitCommit, o.GitDirty = j.StoredFiles.GetCommit(), j.StoredFiles.GetDirty()
 	if j.ExpiresMs != 0 {
 		o.Expires = timeOfMillis(j.ExpiresMs)
 	}

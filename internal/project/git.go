@@ -85,13 +85,17 @@ func seesFolder(dir string, options ...string) bool {
 }
 
 // runGit runs git without the variables by which a hook names the repository of another folder.
-func runGit(dir string, args ...string) (string, error) {
+func runGit(dir string, args ...string) (string, error) { return feedGit(dir, "", args...) }
+
+// feedGit is runGit with a text on git's standard input.
+func feedGit(dir, input string, args ...string) (string, error) {
 	cmd := exec.Command("git", append([]string{"-C", dir}, args...)...)
 	cmd.Env = slices.DeleteFunc(cmd.Environ(), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return name == "GIT_DIR" || name == "GIT_WORK_TREE" || name == "GIT_INDEX_FILE"
 	})
 	var complaint bytes.Buffer
+	cmd.Stdin = strings.NewReader(input)
 	cmd.Stderr = &complaint
 	out, err := cmd.Output()
 	if err != nil {

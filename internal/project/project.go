@@ -1,6 +1,7 @@
 // Package project has the files that travel with a job's program: it selects them in a folder or in
-// an upload, packs and unpacks them, and names those that have changed. See
-// docs/guides/trainer/projects.md.
+// an upload, packs and unpacks them, and names those that have changed. A Project is what a job
+// file selects, and a Copy is what a loaded program has used. See projects.md and files.md in
+// docs/guides/trainer.
 package project
 
 import (

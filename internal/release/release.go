@@ -69,15 +69,17 @@ const (
 	EarlyRetention  = V09  // RetentionApplied
 	ContinuedStarts = V09  // JobSubmitted.start
 	ProgramHosts    = V011 // jobs with what.program.host
+	StoredFiles     = V012 // Demand.stored_files
 	StoreSearches   = V012 // StoreSearched; workers need it for SearchStore
 	ForgottenJobs   = V012 // ForgottenJob; workers need it for Release.forgotten
 )
 
 // The features of workers, with the messages and fields of the protocol that they need.
 const (
-	Forks      = V05  // Assign.fork
-	PathProbes = V08  // Probe
-	GRPCRing   = V011 // Assign.ring_grpc
+	Forks       = V05  // Assign.fork
+	PathProbes  = V08  // Probe
+	GRPCRing    = V011 // Assign.ring_grpc
+	ServedFiles = V012 // Assign.stored_files
 )
 
 // String returns the version of the release, such as "0.11".

@@ -942,7 +942,8 @@ type Demand struct {
 	Needs09      string `protobuf:"bytes,94,opt,name=needs09,proto3" json:"needs09,omitempty"`     // a setting of the job that versions before 0.9 cannot read; empty: none
 	Needs011     string `protobuf:"bytes,150,opt,name=needs011,proto3" json:"needs011,omitempty"`  // the same for version 0.11
 	// Describes the arithmetic of the machine that has opened the program. No rule of the log reads it.
-	HostProbe string `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
+	HostProbe   string       `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
+	StoredFiles *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
 	// The oldest release that can read the job (internal/release), and the setting that needs it.
 	// Leaders before version 0.12 set only needs09 and needs011.
 	MinLevel        int32  `protobuf:"varint,170,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
@@ -1210,6 +1211,13 @@ func (x *Demand) GetHostProbe() string {
 		return x.HostProbe
 	}
 	return ""
+}
+
+func (x *Demand) GetStoredFiles() *StoredFiles {
+	if x != nil {
+		return x.StoredFiles
+	}
+	return nil
 }
 
 func (x *Demand) GetMinLevel() int32 {
@@ -3434,7 +3442,7 @@ type Outcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Newest        *Checkpoint            `protobuf:"bytes,1,opt,name=newest,proto3" json:"newest,omitempty"`
 	Best          *Checkpoint            `protobuf:"bytes,2,opt,name=best,proto3" json:"best,omitempty"`
-	Archive       string                 `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"` // what.program.archive
+	Archive       string                 `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"` // what.program.archive, or that of the stored files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3543,6 +3551,92 @@ func (x *Request) GetResumeUrl() string {
 	return ""
 }
 
+// StoredFiles names the copy of a program's files. It does not decide whether a submission is a
+// repeat.
+type StoredFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Archive       string                 `protobuf:"bytes,1,opt,name=archive,proto3" json:"archive,omitempty"`                       // URL of the copy; empty: only the git state is known
+	Count         int32                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`                          // of the files, including the program's own
+	StoredMs      int64                  `protobuf:"varint,3,opt,name=stored_ms,json=storedMs,proto3" json:"stored_ms,omitempty"`    // when the submitter began to load the program
+	Commit        string                 `protobuf:"bytes,4,opt,name=commit,proto3" json:"commit,omitempty"`                         // of the program's git repository; empty: unknown
+	Dirty         bool                   `protobuf:"varint,5,opt,name=dirty,proto3" json:"dirty,omitempty"`                          // the files were not those of the commit
+	OnCluster     bool                   `protobuf:"varint,6,opt,name=on_cluster,json=onCluster,proto3" json:"on_cluster,omitempty"` // the leader sets it, except in a local run
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredFiles) Reset() {
+	*x = StoredFiles{}
+	mi := &file_logpb_log_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredFiles) ProtoMessage() {}
+
+func (x *StoredFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
+func (*StoredFiles) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *StoredFiles) GetArchive() string {
+	if x != nil {
+		return x.Archive
+	}
+	return ""
+}
+
+func (x *StoredFiles) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *StoredFiles) GetStoredMs() int64 {
+	if x != nil {
+		return x.StoredMs
+	}
+	return 0
+}
+
+func (x *StoredFiles) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *StoredFiles) GetDirty() bool {
+	if x != nil {
+		return x.Dirty
+	}
+	return false
+}
+
+func (x *StoredFiles) GetOnCluster() bool {
+	if x != nil {
+		return x.OnCluster
+	}
+	return false
+}
+
 var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
@@ -3609,7 +3703,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
 	"\aown_key\x18\r \x01(\bR\x06ownKey\x12.\n" +
-	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xf1\b\n" +
+	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\"\xb5\t\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3650,7 +3744,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\aneeds09\x18^ \x01(\tR\aneeds09\x12\x1b\n" +
 	"\bneeds011\x18\x96\x01 \x01(\tR\bneeds011\x12\x1e\n" +
 	"\n" +
-	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12\x1c\n" +
+	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12B\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.log.v1.StoredFilesR\vstoredFiles\x12\x1c\n" +
 	"\tmin_level\x18\xaa\x01 \x01(\x05R\bminLevel\x12+\n" +
 	"\x11min_level_setting\x18\xab\x01 \x01(\tR\x0fminLevelSetting\x1a8\n" +
 	"\n" +
@@ -3878,7 +3973,15 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vspec_sha256\x18\x01 \x01(\fR\n" +
 	"specSha256\x12\x1d\n" +
 	"\n" +
-	"resume_url\x18\x02 \x01(\tR\tresumeUrl*\xc9\x01\n" +
+	"resume_url\x18\x02 \x01(\tR\tresumeUrl\"\xa7\x01\n" +
+	"\vStoredFiles\x12\x18\n" +
+	"\aarchive\x18\x01 \x01(\tR\aarchive\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x05R\x05count\x12\x1b\n" +
+	"\tstored_ms\x18\x03 \x01(\x03R\bstoredMs\x12\x16\n" +
+	"\x06commit\x18\x04 \x01(\tR\x06commit\x12\x14\n" +
+	"\x05dirty\x18\x05 \x01(\bR\x05dirty\x12\x1d\n" +
+	"\n" +
+	"on_cluster\x18\x06 \x01(\bR\tonCluster*\xc9\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +
@@ -3909,7 +4012,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -3946,31 +4049,32 @@ var file_logpb_log_proto_goTypes = []any{
 	(*Job)(nil),                 // 32: ringleader.log.v1.Job
 	(*Outcome)(nil),             // 33: ringleader.log.v1.Outcome
 	(*Request)(nil),             // 34: ringleader.log.v1.Request
-	nil,                         // 35: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 36: ringleader.log.v1.JobsArchived.EndedMsEntry
-	(*QueueChanged)(nil),        // 37: ringleader.log.v1.QueueChanged
-	(*SecretChanged)(nil),       // 38: ringleader.log.v1.SecretChanged
-	(*RightsRenewed)(nil),       // 39: ringleader.log.v1.RightsRenewed
-	(*VersionAgreed)(nil),       // 40: ringleader.log.v1.VersionAgreed
-	(*JobMoved)(nil),            // 41: ringleader.log.v1.JobMoved
-	(*StartChosen)(nil),         // 42: ringleader.log.v1.StartChosen
-	(*StoreSearched)(nil),       // 43: ringleader.log.v1.StoreSearched
-	(*ForgottenJob)(nil),        // 44: ringleader.log.v1.ForgottenJob
-	(*Checkpoint)(nil),          // 45: ringleader.log.v1.Checkpoint
-	(*Start)(nil),               // 46: ringleader.log.v1.Start
-	(*Admission)(nil),           // 47: ringleader.log.v1.Admission
-	(*Worker)(nil),              // 48: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 49: ringleader.log.v1.Generation
-	(*Metric)(nil),              // 50: ringleader.log.v1.Metric
-	(*Mark)(nil),                // 51: ringleader.log.v1.Mark
-	(*Detail)(nil),              // 52: ringleader.log.v1.Detail
-	(*Dispute)(nil),             // 53: ringleader.log.v1.Dispute
-	(*Queue)(nil),               // 54: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 55: ringleader.log.v1.Secret
-	(*Retired)(nil),             // 56: ringleader.log.v1.Retired
-	(*Event)(nil),               // 57: ringleader.log.v1.Event
-	(*Score)(nil),               // 58: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 59: ringleader.log.v1.Extremes
+	(*StoredFiles)(nil),         // 35: ringleader.log.v1.StoredFiles
+	nil,                         // 36: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 37: ringleader.log.v1.JobsArchived.EndedMsEntry
+	(*QueueChanged)(nil),        // 38: ringleader.log.v1.QueueChanged
+	(*SecretChanged)(nil),       // 39: ringleader.log.v1.SecretChanged
+	(*RightsRenewed)(nil),       // 40: ringleader.log.v1.RightsRenewed
+	(*VersionAgreed)(nil),       // 41: ringleader.log.v1.VersionAgreed
+	(*JobMoved)(nil),            // 42: ringleader.log.v1.JobMoved
+	(*StartChosen)(nil),         // 43: ringleader.log.v1.StartChosen
+	(*StoreSearched)(nil),       // 44: ringleader.log.v1.StoreSearched
+	(*ForgottenJob)(nil),        // 45: ringleader.log.v1.ForgottenJob
+	(*Checkpoint)(nil),          // 46: ringleader.log.v1.Checkpoint
+	(*Start)(nil),               // 47: ringleader.log.v1.Start
+	(*Admission)(nil),           // 48: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 49: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 50: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 51: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 52: ringleader.log.v1.Mark
+	(*Detail)(nil),              // 53: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 54: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 55: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 56: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 57: ringleader.log.v1.Retired
+	(*Event)(nil),               // 58: ringleader.log.v1.Event
+	(*Score)(nil),               // 59: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 60: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3991,77 +4095,78 @@ var file_logpb_log_proto_depIdxs = []int32{
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
 	8,  // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
-	37, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
+	38, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
 	22, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
 	23, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
 	24, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
 	25, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
 	26, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
-	38, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
-	39, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
+	39, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
+	40, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
 	9,  // 26: ringleader.log.v1.Command.checkpoints_found:type_name -> ringleader.log.v1.CheckpointsFound
-	40, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
-	41, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
+	41, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
+	42, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
 	21, // 29: ringleader.log.v1.Command.retention_applied:type_name -> ringleader.log.v1.RetentionApplied
-	42, // 30: ringleader.log.v1.Command.start_chosen:type_name -> ringleader.log.v1.StartChosen
-	43, // 31: ringleader.log.v1.Command.store_searched:type_name -> ringleader.log.v1.StoreSearched
-	44, // 32: ringleader.log.v1.Command.job_forgotten:type_name -> ringleader.log.v1.ForgottenJob
+	43, // 30: ringleader.log.v1.Command.start_chosen:type_name -> ringleader.log.v1.StartChosen
+	44, // 31: ringleader.log.v1.Command.store_searched:type_name -> ringleader.log.v1.StoreSearched
+	45, // 32: ringleader.log.v1.Command.job_forgotten:type_name -> ringleader.log.v1.ForgottenJob
 	4,  // 33: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	45, // 34: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	46, // 35: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
-	35, // 36: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	47, // 37: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	4,  // 38: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 39: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 40: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	45, // 41: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	48, // 42: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	49, // 43: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	45, // 44: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	45, // 45: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	50, // 46: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	51, // 47: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 48: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	52, // 49: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	52, // 50: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	52, // 51: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	52, // 52: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	50, // 53: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	36, // 54: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	32, // 55: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	53, // 56: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	32, // 57: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	48, // 58: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	29, // 59: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	54, // 60: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	27, // 61: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	55, // 62: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	31, // 63: ringleader.log.v1.Snapshot.restore:type_name -> ringleader.log.v1.Restore
-	44, // 64: ringleader.log.v1.Snapshot.forgotten:type_name -> ringleader.log.v1.ForgottenJob
-	4,  // 65: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 66: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 67: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	51, // 68: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	49, // 69: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	45, // 70: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	56, // 71: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	57, // 72: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	58, // 73: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	53, // 74: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	45, // 75: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	34, // 76: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	50, // 77: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	33, // 78: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	59, // 79: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	45, // 80: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	46, // 81: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
-	45, // 82: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	45, // 83: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	84, // [84:84] is the sub-list for method output_type
-	84, // [84:84] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	46, // 34: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	47, // 35: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
+	36, // 36: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	48, // 37: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	35, // 38: ringleader.log.v1.Demand.stored_files:type_name -> ringleader.log.v1.StoredFiles
+	4,  // 39: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 40: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 41: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	46, // 42: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	49, // 43: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	50, // 44: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	46, // 45: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	46, // 46: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	51, // 47: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	52, // 48: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 49: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	53, // 50: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	53, // 51: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	53, // 52: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	53, // 53: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	51, // 54: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	37, // 55: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	32, // 56: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	54, // 57: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	32, // 58: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	49, // 59: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	29, // 60: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	55, // 61: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	27, // 62: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	56, // 63: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	31, // 64: ringleader.log.v1.Snapshot.restore:type_name -> ringleader.log.v1.Restore
+	45, // 65: ringleader.log.v1.Snapshot.forgotten:type_name -> ringleader.log.v1.ForgottenJob
+	4,  // 66: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 67: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 68: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	52, // 69: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	50, // 70: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	46, // 71: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	57, // 72: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	58, // 73: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	59, // 74: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	54, // 75: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	46, // 76: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	34, // 77: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	51, // 78: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	33, // 79: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	60, // 80: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	46, // 81: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	47, // 82: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
+	46, // 83: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	46, // 84: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -4120,7 +4225,7 @@ func file_logpb_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

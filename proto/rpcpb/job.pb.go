@@ -172,12 +172,13 @@ type JobInfo struct {
 	Best         *CheckpointInfo        `protobuf:"bytes,41,opt,name=best,proto3" json:"best,omitempty"`                                     // the checkpoint that keep_best keeps first; absent without scores
 	// The coordinators keep only the job's outcome in memory. Spec and history come from its stored
 	// record, and are missing without one.
-	Archived       bool        `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
-	Deleting       bool        `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"`                                  // the leader removes the job's files, and then the job
-	ExpiresMs      int64       `protobuf:"varint,44,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`               // when the leader will delete the job; 0: it has not ended, or never
-	Kept           bool        `protobuf:"varint,45,opt,name=kept,proto3" json:"kept,omitempty"`                                          // a person has exempted the job from expiry
-	BestEvaluation *Evaluation `protobuf:"bytes,50,opt,name=best_evaluation,json=bestEvaluation,proto3" json:"best_evaluation,omitempty"` // of all, also if its checkpoint is gone; earlier versions send none
-	Run            int32       `protobuf:"varint,100,opt,name=run,proto3" json:"run,omitempty"`                                           // the number of the job's run in its store; 0: unknown, or not chosen yet
+	Archived       bool         `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
+	Deleting       bool         `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"`                                  // the leader removes the job's files, and then the job
+	ExpiresMs      int64        `protobuf:"varint,44,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`               // when the leader will delete the job; 0: it has not ended, or never
+	Kept           bool         `protobuf:"varint,45,opt,name=kept,proto3" json:"kept,omitempty"`                                          // a person has exempted the job from expiry
+	BestEvaluation *Evaluation  `protobuf:"bytes,50,opt,name=best_evaluation,json=bestEvaluation,proto3" json:"best_evaluation,omitempty"` // of all, also if its checkpoint is gone; earlier versions send none
+	Run            int32        `protobuf:"varint,100,opt,name=run,proto3" json:"run,omitempty"`                                           // the number of the job's run in its store; 0: unknown, or not chosen yet
+	StoredFiles    *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`         // absent if the job has neither a copy nor a git state
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -406,6 +407,13 @@ func (x *JobInfo) GetRun() int32 {
 		return x.Run
 	}
 	return 0
+}
+
+func (x *JobInfo) GetStoredFiles() *StoredFiles {
+	if x != nil {
+		return x.StoredFiles
+	}
+	return nil
 }
 
 // Evaluation is the score of a step.
@@ -897,7 +905,8 @@ type SubmitJobRequest struct {
 	Local   bool          `protobuf:"varint,13,opt,name=local,proto3" json:"local,omitempty"` // the caller runs the cluster for this one job, which leaves no claim in its store
 	Start   *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
 	// Describes the arithmetic of the machine that has opened the program. It may be empty.
-	HostProbe     string `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
+	HostProbe     string       `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
+	StoredFiles   *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"` // its archive is uploaded like a project
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1028,6 +1037,13 @@ func (x *SubmitJobRequest) GetHostProbe() string {
 		return x.HostProbe
 	}
 	return ""
+}
+
+func (x *SubmitJobRequest) GetStoredFiles() *StoredFiles {
+	if x != nil {
+		return x.StoredFiles
+	}
+	return nil
 }
 
 // StartRequest identifies the run that a submission asks for. If the job's store has an earlier
@@ -2579,11 +2595,97 @@ func (x *Progress) GetComputeShare() float64 {
 	return 0
 }
 
+// StoredFiles names the copy of a program's files. It does not decide whether a submission is a
+// repeat.
+type StoredFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Archive       string                 `protobuf:"bytes,1,opt,name=archive,proto3" json:"archive,omitempty"`                       // URL of the copy; empty: only the git state is known
+	Count         int32                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`                          // of the files, including the program's own
+	StoredMs      int64                  `protobuf:"varint,3,opt,name=stored_ms,json=storedMs,proto3" json:"stored_ms,omitempty"`    // when the submitter began to load the program
+	Commit        string                 `protobuf:"bytes,4,opt,name=commit,proto3" json:"commit,omitempty"`                         // of the program's git repository; empty: unknown
+	Dirty         bool                   `protobuf:"varint,5,opt,name=dirty,proto3" json:"dirty,omitempty"`                          // the files were not those of the commit
+	OnCluster     bool                   `protobuf:"varint,6,opt,name=on_cluster,json=onCluster,proto3" json:"on_cluster,omitempty"` // the leader sets it, except in a local run
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredFiles) Reset() {
+	*x = StoredFiles{}
+	mi := &file_rpcpb_job_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredFiles) ProtoMessage() {}
+
+func (x *StoredFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_job_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
+func (*StoredFiles) Descriptor() ([]byte, []int) {
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *StoredFiles) GetArchive() string {
+	if x != nil {
+		return x.Archive
+	}
+	return ""
+}
+
+func (x *StoredFiles) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *StoredFiles) GetStoredMs() int64 {
+	if x != nil {
+		return x.StoredMs
+	}
+	return 0
+}
+
+func (x *StoredFiles) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *StoredFiles) GetDirty() bool {
+	if x != nil {
+		return x.Dirty
+	}
+	return false
+}
+
+func (x *StoredFiles) GetOnCluster() bool {
+	if x != nil {
+		return x.OnCluster
+	}
+	return false
+}
+
 var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xf6\a\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xba\b\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2616,7 +2718,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"expires_ms\x18, \x01(\x03R\texpiresMs\x12\x12\n" +
 	"\x04kept\x18- \x01(\bR\x04kept\x12F\n" +
 	"\x0fbest_evaluation\x182 \x01(\v2\x1d.ringleader.rpc.v1.EvaluationR\x0ebestEvaluation\x12\x10\n" +
-	"\x03run\x18d \x01(\x05R\x03run\"6\n" +
+	"\x03run\x18d \x01(\x05R\x03run\x12B\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\"6\n" +
 	"\n" +
 	"Evaluation\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x14\n" +
@@ -2660,7 +2763,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06result\x18\a \x01(\tR\x06result\"\xd6\x03\n" +
+	"\x06result\x18\a \x01(\tR\x06result\"\x9a\x04\n" +
 	"\x10SubmitJobRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x1d\n" +
@@ -2680,7 +2783,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x05local\x18\r \x01(\bR\x05local\x125\n" +
 	"\x05start\x18Z \x01(\v2\x1f.ringleader.rpc.v1.StartRequestR\x05start\x12\x1e\n" +
 	"\n" +
-	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\"\xb9\x01\n" +
+	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12B\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\"\xb9\x01\n" +
 	"\fStartRequest\x12\x1f\n" +
 	"\vresume_name\x18\x01 \x01(\tR\n" +
 	"resumeName\x12\x1d\n" +
@@ -2791,7 +2895,15 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\rshard_seconds\x18\v \x03(\x01R\fshardSeconds\x12\x14\n" +
 	"\x05steps\x18\f \x01(\x03R\x05steps\x12\x1c\n" +
 	"\tevaluates\x18\r \x01(\bR\tevaluates\x12#\n" +
-	"\rcompute_share\x18d \x01(\x01R\fcomputeShare*\xc9\x01\n" +
+	"\rcompute_share\x18d \x01(\x01R\fcomputeShare\"\xa7\x01\n" +
+	"\vStoredFiles\x12\x18\n" +
+	"\aarchive\x18\x01 \x01(\tR\aarchive\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x05R\x05count\x12\x1b\n" +
+	"\tstored_ms\x18\x03 \x01(\x03R\bstoredMs\x12\x16\n" +
+	"\x06commit\x18\x04 \x01(\tR\x06commit\x12\x14\n" +
+	"\x05dirty\x18\x05 \x01(\bR\x05dirty\x12\x1d\n" +
+	"\n" +
+	"on_cluster\x18\x06 \x01(\bR\tonCluster*\xc9\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +
@@ -2822,7 +2934,7 @@ func file_rpcpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_rpcpb_job_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.rpc.v1.JobState
 	(JobAction)(0),              // 1: ringleader.rpc.v1.JobAction
@@ -2860,6 +2972,7 @@ var file_rpcpb_job_proto_goTypes = []any{
 	(*RetryJobRequest)(nil),     // 33: ringleader.rpc.v1.RetryJobRequest
 	(*RetryJobResponse)(nil),    // 34: ringleader.rpc.v1.RetryJobResponse
 	(*Progress)(nil),            // 35: ringleader.rpc.v1.Progress
+	(*StoredFiles)(nil),         // 36: ringleader.rpc.v1.StoredFiles
 }
 var file_rpcpb_job_proto_depIdxs = []int32{
 	0,  // 0: ringleader.rpc.v1.JobInfo.state:type_name -> ringleader.rpc.v1.JobState
@@ -2871,33 +2984,35 @@ var file_rpcpb_job_proto_depIdxs = []int32{
 	4,  // 6: ringleader.rpc.v1.JobInfo.metric:type_name -> ringleader.rpc.v1.Metric
 	6,  // 7: ringleader.rpc.v1.JobInfo.best:type_name -> ringleader.rpc.v1.CheckpointInfo
 	3,  // 8: ringleader.rpc.v1.JobInfo.best_evaluation:type_name -> ringleader.rpc.v1.Evaluation
-	8,  // 9: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
-	8,  // 10: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
-	6,  // 11: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
-	12, // 12: ringleader.rpc.v1.SubmitJobRequest.sources:type_name -> ringleader.rpc.v1.Source
-	10, // 13: ringleader.rpc.v1.SubmitJobRequest.start:type_name -> ringleader.rpc.v1.StartRequest
-	6,  // 14: ringleader.rpc.v1.StartChoice.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
-	2,  // 15: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	0,  // 16: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
-	15, // 17: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
-	2,  // 18: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
-	17, // 19: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
-	0,  // 20: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
-	2,  // 21: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	20, // 22: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
-	2,  // 23: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	1,  // 24: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
-	2,  // 25: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	2,  // 26: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	28, // 27: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
-	27, // 28: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
-	27, // 29: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
-	2,  // 30: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	36, // 9: ringleader.rpc.v1.JobInfo.stored_files:type_name -> ringleader.rpc.v1.StoredFiles
+	8,  // 10: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
+	8,  // 11: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
+	6,  // 12: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
+	12, // 13: ringleader.rpc.v1.SubmitJobRequest.sources:type_name -> ringleader.rpc.v1.Source
+	10, // 14: ringleader.rpc.v1.SubmitJobRequest.start:type_name -> ringleader.rpc.v1.StartRequest
+	36, // 15: ringleader.rpc.v1.SubmitJobRequest.stored_files:type_name -> ringleader.rpc.v1.StoredFiles
+	6,  // 16: ringleader.rpc.v1.StartChoice.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
+	2,  // 17: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	0,  // 18: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
+	15, // 19: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
+	2,  // 20: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
+	17, // 21: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
+	0,  // 22: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
+	2,  // 23: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	20, // 24: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
+	2,  // 25: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	1,  // 26: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
+	2,  // 27: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	2,  // 28: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	28, // 29: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
+	27, // 30: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
+	27, // 31: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
+	2,  // 32: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_job_proto_init() }
@@ -2912,7 +3027,7 @@ func file_rpcpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_job_proto_rawDesc), len(file_rpcpb_job_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2478,7 +2478,8 @@ type Prepare struct {
 	// starts; resume_url, resume_step and fork then describe the requested origin.
 	Start         *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
 	ResumeStep    int64         `protobuf:"varint,91,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
-	HostProbe     string        `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`        // as in SubmitJobRequest
+	HostProbe     string        `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"` // as in SubmitJobRequest
+	StoredFiles   *StoredFiles  `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
 	RecordsHost   bool          `protobuf:"varint,151,opt,name=records_host,json=recordsHost,proto3" json:"records_host,omitempty"` // the leader knows Prepared.program_host
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2589,6 +2590,13 @@ func (x *Prepare) GetHostProbe() string {
 		return x.HostProbe
 	}
 	return ""
+}
+
+func (x *Prepare) GetStoredFiles() *StoredFiles {
+	if x != nil {
+		return x.StoredFiles
+	}
+	return nil
 }
 
 func (x *Prepare) GetRecordsHost() bool {
@@ -2707,10 +2715,11 @@ type Assign struct {
 	Origin    []byte `protobuf:"bytes,90,opt,name=origin,proto3" json:"origin,omitempty"` // origin.json for the job's checkpoints; empty: they get none
 	// The member sends all gradients in gRPC streams. A ring also works if its members differ in this,
 	// as they can after a coordinator of an earlier version has become the leader.
-	RingGrpc      bool   `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
-	CreatedMs     int64  `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 from leaders before version 0.11
-	Owner         string `protobuf:"bytes,170,opt,name=owner,proto3" json:"owner,omitempty"`                           // of the job, for a leader that has forgotten it
-	HostProbe     string `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`  // as in SubmitJobRequest
+	RingGrpc      bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
+	CreatedMs     int64        `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 from leaders before version 0.11
+	Owner         string       `protobuf:"bytes,170,opt,name=owner,proto3" json:"owner,omitempty"`                           // of the job, for a leader that has forgotten it
+	HostProbe     string       `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`  // as in SubmitJobRequest
+	StoredFiles   *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2925,6 +2934,13 @@ func (x *Assign) GetHostProbe() string {
 		return x.HostProbe
 	}
 	return ""
+}
+
+func (x *Assign) GetStoredFiles() *StoredFiles {
+	if x != nil {
+		return x.StoredFiles
+	}
+	return nil
 }
 
 type Member struct {
@@ -3904,7 +3920,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\adismiss\x18d \x01(\v2\x1a.ringleader.rpc.v1.DismissH\x00R\adismiss\x12D\n" +
 	"\fsearch_store\x18\xaa\x01 \x01(\v2\x1e.ringleader.rpc.v1.SearchStoreH\x00R\vsearchStoreB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"\xa2\x03\n" +
+	"\x05Drain\"\xe6\x03\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
@@ -3919,7 +3935,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\vresume_step\x18[ \x01(\x03R\n" +
 	"resumeStep\x12\x1e\n" +
 	"\n" +
-	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12\"\n" +
+	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12B\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12\"\n" +
 	"\frecords_host\x18\x97\x01 \x01(\bR\vrecordsHost\"\xb0\x01\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
@@ -3927,7 +3944,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
 	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
 	"\tdismisses\x18d \x01(\bR\tdismisses\x125\n" +
-	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\x97\a\n" +
+	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\xdb\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3965,7 +3982,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"created_ms\x18\x8c\x01 \x01(\x03R\tcreatedMs\x12\x15\n" +
 	"\x05owner\x18\xaa\x01 \x01(\tR\x05owner\x12\x1e\n" +
 	"\n" +
-	"host_probe\x18\x96\x01 \x01(\tR\thostProbeB\r\n" +
+	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12B\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFilesB\r\n" +
 	"\v_seek_after\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
@@ -4148,31 +4166,32 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*Clearance)(nil),                 // 60: ringleader.rpc.v1.Clearance
 	(*JobSecrets)(nil),                // 61: ringleader.rpc.v1.JobSecrets
 	(*StartRequest)(nil),              // 62: ringleader.rpc.v1.StartRequest
-	(*CheckpointInfo)(nil),            // 63: ringleader.rpc.v1.CheckpointInfo
-	(*FileInfo)(nil),                  // 64: ringleader.rpc.v1.FileInfo
-	(*Metric)(nil),                    // 65: ringleader.rpc.v1.Metric
-	(*SubmitJobRequest)(nil),          // 66: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 67: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 68: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 69: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 70: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 71: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 72: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 73: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 74: ringleader.rpc.v1.ListQueuesRequest
-	(*ListTokensRequest)(nil),         // 75: ringleader.rpc.v1.ListTokensRequest
-	(*RevokeTokenRequest)(nil),        // 76: ringleader.rpc.v1.RevokeTokenRequest
-	(*SubmitJobResponse)(nil),         // 77: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 78: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 79: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 80: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 81: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 82: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 83: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 84: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 85: ringleader.rpc.v1.ListQueuesResponse
-	(*ListTokensResponse)(nil),        // 86: ringleader.rpc.v1.ListTokensResponse
-	(*RevokeTokenResponse)(nil),       // 87: ringleader.rpc.v1.RevokeTokenResponse
+	(*StoredFiles)(nil),               // 63: ringleader.rpc.v1.StoredFiles
+	(*CheckpointInfo)(nil),            // 64: ringleader.rpc.v1.CheckpointInfo
+	(*FileInfo)(nil),                  // 65: ringleader.rpc.v1.FileInfo
+	(*Metric)(nil),                    // 66: ringleader.rpc.v1.Metric
+	(*SubmitJobRequest)(nil),          // 67: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 68: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 69: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 70: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 71: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 72: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 73: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 74: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 75: ringleader.rpc.v1.ListQueuesRequest
+	(*ListTokensRequest)(nil),         // 76: ringleader.rpc.v1.ListTokensRequest
+	(*RevokeTokenRequest)(nil),        // 77: ringleader.rpc.v1.RevokeTokenRequest
+	(*SubmitJobResponse)(nil),         // 78: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 79: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 80: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 81: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 82: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 83: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 84: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 85: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 86: ringleader.rpc.v1.ListQueuesResponse
+	(*ListTokensResponse)(nil),        // 87: ringleader.rpc.v1.ListTokensResponse
+	(*RevokeTokenResponse)(nil),       // 88: ringleader.rpc.v1.RevokeTokenResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4227,62 +4246,64 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	60, // 49: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
 	61, // 50: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
 	62, // 51: ringleader.rpc.v1.Prepare.start:type_name -> ringleader.rpc.v1.StartRequest
-	40, // 52: ringleader.rpc.v1.Registered.lineage:type_name -> ringleader.rpc.v1.Lineage
-	27, // 53: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	60, // 54: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	61, // 55: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	63, // 56: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	63, // 57: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 58: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	64, // 59: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	63, // 60: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	65, // 61: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
-	63, // 62: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	63, // 63: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
-	37, // 64: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	66, // 65: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	67, // 66: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	68, // 67: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	69, // 68: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	70, // 69: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	71, // 70: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	72, // 71: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	73, // 72: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	74, // 73: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 74: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	10, // 75: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	12, // 76: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 77: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 78: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	75, // 79: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	76, // 80: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	14, // 81: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	33, // 82: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	35, // 83: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	77, // 84: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	78, // 85: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	79, // 86: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	80, // 87: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	81, // 88: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	82, // 89: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	83, // 90: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	84, // 91: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	85, // 92: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 93: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	11, // 94: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	13, // 95: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 96: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 97: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	86, // 98: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	87, // 99: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	22, // 100: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	34, // 101: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	36, // 102: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	84, // [84:103] is the sub-list for method output_type
-	65, // [65:84] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	63, // 52: ringleader.rpc.v1.Prepare.stored_files:type_name -> ringleader.rpc.v1.StoredFiles
+	40, // 53: ringleader.rpc.v1.Registered.lineage:type_name -> ringleader.rpc.v1.Lineage
+	27, // 54: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	60, // 55: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	61, // 56: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	64, // 57: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	64, // 58: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	63, // 59: ringleader.rpc.v1.Assign.stored_files:type_name -> ringleader.rpc.v1.StoredFiles
+	1,  // 60: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	65, // 61: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	64, // 62: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	66, // 63: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
+	64, // 64: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	64, // 65: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	37, // 66: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	67, // 67: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	68, // 68: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	69, // 69: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	70, // 70: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	71, // 71: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	72, // 72: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	73, // 73: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	74, // 74: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	75, // 75: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 76: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	10, // 77: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	12, // 78: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 79: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 80: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	76, // 81: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	77, // 82: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	14, // 83: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	33, // 84: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	35, // 85: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	78, // 86: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	79, // 87: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	80, // 88: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	81, // 89: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	82, // 90: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	83, // 91: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	84, // 92: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	85, // 93: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	86, // 94: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 95: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	11, // 96: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	13, // 97: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 98: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 99: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	87, // 100: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	88, // 101: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	22, // 102: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	34, // 103: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	36, // 104: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	86, // [86:105] is the sub-list for method output_type
+	67, // [67:86] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }

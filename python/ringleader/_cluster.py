@@ -132,6 +132,7 @@ class Cluster:
         retry: bool = False,
         open_on_worker: bool = False,
         from_scratch: bool = False,
+        store_files: bool = True,
         allow_programs: bool = False,
     ) -> Job:
         """Checks a job and submits it. It does not wait for the training.
@@ -146,6 +147,7 @@ class Cluster:
             retry: continue the job with this key if it has failed or was cancelled.
             open_on_worker: let a worker check the job, also if this machine could.
             from_scratch: begin a new run, even if the store has checkpoints of the same call.
+            store_files: keep a copy of the program's modules and configuration with the job.
             allow_programs: run the program that `resume` has stored, if `file` is None.
 
         Raises:
@@ -162,6 +164,7 @@ class Cluster:
             retry=retry,
             open_on_worker=open_on_worker,
             from_scratch=from_scratch,
+            no_store_files=not store_files,
             allow_programs=allow_programs,
         )
         return job
@@ -179,6 +182,7 @@ class Cluster:
         retry: bool = False,
         open_on_worker: bool = False,
         from_scratch: bool = False,
+        store_files: bool = True,
         allow_programs: bool = False,
     ) -> Sweep:
         """Submits a job for each combination of values. The other arguments are those of `submit`.
@@ -204,6 +208,7 @@ class Cluster:
             retry=retry,
             open_on_worker=open_on_worker,
             from_scratch=from_scratch,
+            no_store_files=not store_files,
             allow_programs=allow_programs,
         )
         return Sweep(self, key, jobs)

@@ -160,6 +160,7 @@ def local(  # noqa: PLR0913
     start_from: Run | StrPath | None = None,
     stop_at: int | None = None,
     from_scratch: bool = False,
+    store_files: bool = True,
     allow_programs: bool = False,
 ) -> Run:
     """Trains a job on this machine, shows its progress, and returns when it has ended.
@@ -176,6 +177,7 @@ def local(  # noqa: PLR0913
         start_from: a run or checkpoint whose weights the job begins with, at step 0.
         stop_at: the step after which to stop, with a checkpoint.
         from_scratch: begin a new run, even if the store has checkpoints of the same call.
+        store_files: keep a copy of the program's modules and configuration with the job.
         allow_programs: run the program that `resume` has stored, if `file` is None.
 
     Raises:
@@ -198,6 +200,7 @@ def local(  # noqa: PLR0913
         start_from=name_run(start_from),
         stop_at=stop_at,
         from_scratch=from_scratch,
+        no_store_files=not store_files,
         allow_programs=allow_programs,
     )
     return Run(os.path.abspath(dir))

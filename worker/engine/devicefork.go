@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
+	"github.com/ringleader-dev/ringleader/internal/tensorname"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -27,9 +28,13 @@ func (s *deviceState) matchFork(ctx context.Context, f training.Fork) (_ *checkp
 	if s.model.Frozen != nil {
 		constants = s.model.Frozen.Constants
 	}
+	names := tensorname.Model{}
+	for _, t := range s.namedTensors(nil) {
+		names.Add(t.Name)
+	}
 	var changed, thawed []string
 	for _, c := range constants {
-		if slices.ContainsFunc(old.Params, func(t checkpoints.Tensor) bool { return t.Name == c.Name }) {
+		if slices.ContainsFunc(old.Params, func(t checkpoints.Tensor) bool { return tensorname.Equal(t.Name, c.Name) }) {
 			return nil, nil, refuseFork("the source has trained %q, which model returns frozen, and a built-in optimizer "+
 				"keeps no value of a frozen tensor; want lr: 0 for it in what.optimizer.groups", c.Name)
 		}
@@ -42,7 +47,7 @@ func (s *deviceState) matchFork(ctx context.Context, f training.Fork) (_ *checkp
 	}
 	places := map[string]int{}
 	for i, t := range old.Params {
-		places[t.Name] = i
+		places[names.Find(t.Name)] = i
 	}
 	st.Params, st.Moment1, st.Moment2 = nil, nil, nil
 	var first []checkpoints.Tensor // the job's own first parameters, once a table needs them
@@ -50,6 +55,7 @@ func (s *deviceState) matchFork(ctx context.Context, f training.Fork) (_ *checkp
 		param, m1, m2 := t, t, t
 		if i, found := places[t.Name]; found {
 			param, m1, m2 = old.Params[i], old.Moment1[i], old.Moment2[i]
+			param.Name, m1.Name, m2.Name = t.Name, t.Name, t.Name
 			delete(places, t.Name)
 		} else if param, err = readThawed(ctx, old.Frozen, t); err != nil {
 			return nil, nil, err
@@ -99,7 +105,7 @@ func addRows(old, table checkpoints.Tensor, withValues bool) checkpoints.Tensor 
 
 func findConstant(f *checkpoints.Frozen, name string) (checkpoints.Constant, bool) {
 	if f != nil {
-		if i := slices.IndexFunc(f.Constants, func(c checkpoints.Constant) bool { return c.Name == name }); i >= 0 {
+		if i := slices.IndexFunc(f.Constants, func(c checkpoints.Constant) bool { return tensorname.Equal(c.Name, name) }); i >= 0 {
 			return f.Constants[i], true
 		}
 	}

@@ -111,6 +111,7 @@ func (waitRequest) Op() string   { return "wait" }
 type InspectRequest struct {
 	Shards     []ShardRequest `json:"shards"`
 	Advise     bool           `json:"advise"`
+	Usage      bool           `json:"usage"`   // the answer must have a project.Usage
 	Imports    []string       `json:"imports"` // packages to hash
 	Sample     int            `json:"sample"`  // examples to hash
 	Batch      int            `json:"batch"`   // examples of a shard

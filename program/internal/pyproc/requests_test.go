@@ -22,7 +22,7 @@ var allRequests = []Request{
 	DebugRequest{}, OpenRequest{}, ReferenceRequest{}, ModelRequest{}, ForgetRequest{}, forkRequest{}, waitRequest{},
 	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{}, RecountRequest{},
 	InspectRequest{}, BindRequest{}, GradientRequest{}, EncodeRequest{}, ReadRequest{}, AddShardsRequest{},
-	DivertWritesRequest{}, ExamineShardRequest{}, ExamineExamplesRequest{}, OmitExamplesRequest{},
+	ServeFilesRequest{}, DivertWritesRequest{}, ExamineShardRequest{}, ExamineExamplesRequest{}, OmitExamplesRequest{},
 	ForeseeRequest{}, BlankRequest{}, MeasureRequest{}, SettleRequest{}, ProcessorRequest{},
 	StartRequest{}, DryRunRequest{}, RowsRequest{}, UpdateRequest{}, HashRequest{}, HashTablesRequest{}, DumpRequest{},
 	HashStateRequest{}, EvaluateHereRequest{}, LoadRequest{}, ConstantsRequest{}, EvaluateRequest{}, ExportRequest{},

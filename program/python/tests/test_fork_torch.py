@@ -147,3 +147,33 @@ def test_other_shapes_get_no_advice_that_fails_too() -> None:
     want = r"has body.weight as float32 \[2, 3\], and the source has float32 \[2, 2\]; .* source$"
     with pytest.raises(Refused, match=want):
         Job(make_program(width=3), 8, Job(make_program(), 4).train(4))
+
+
+@pytest.mark.parametrize(("before", "after"), [("", "all"), ("all", ""), ("body", "all")])
+def test_names_match_with_and_without_compile(before: str, after: str) -> None:
+    def optimizer(model: Any, config: Any) -> Any:
+        return torch.optim.AdamW(model.parameters()), torch.optim.swa_utils.AveragedModel(model)
+
+    def update(model: Any, optimizer: Any, step: int) -> None:
+        if step == 1:
+            model.body.requires_grad_(True).train()
+        optimizer[0].step()
+        optimizer[1].update_parameters(model)
+
+    def program(compiled: str) -> dict[str, Any]:
+        plain = make_program(frozen=True, optimizer=optimizer, update=update)
+
+        def model(config: Any) -> Any:
+            network = plain["model"](config)
+            if compiled == "body":
+                network.body = torch.compile(network.body, backend="eager")
+            return torch.compile(network, backend="eager") if compiled == "all" else network
+
+        return {**plain, "model": model}
+
+    fork = Job(program(after), 8, Job(program(before), 8).train(4)).train(8)
+    whole = Job(program(after), 8).train(8)
+    assert fork.read_weights() == whole.read_weights()
+    assert fork.keeper.settings == whole.keeper.settings
+    averages = [job.keeper.parts.returned[1].state_dict() for job in (fork, whole)]
+    torch.testing.assert_close(averages[0], averages[1], rtol=0, atol=0)

@@ -40,6 +40,7 @@ type Session struct {
 	isFork bool
 	// hostProbe describes the arithmetic of the CPU that has trained the run; empty: unknown.
 	hostProbe string
+	files     job.StoredFiles // with which the run has made the step
 	// useStore is UseStore of training.Host.
 	useStore func(context.Context, func(context.Context, checkpoints.Store) error) error
 }
@@ -99,7 +100,7 @@ func (s *Session) withTrainer(ctx context.Context, spec job.Spec, debug program.
 	t := &trainer{class: dev.Class()}
 	host := training.Host{
 		OpenStore: s.Opener.OpenStore, UseStore: s.useStore, Log: log, Secrets: secrets, Note: s.note,
-		HostProbe: s.hostProbe,
+		HostProbe: s.hostProbe, Files: s.files,
 	}
 	if t.source, err = o.Open(ctx, spec, host); err != nil {
 		return err

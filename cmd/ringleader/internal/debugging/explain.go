@@ -62,6 +62,9 @@ func (s *Session) Explain(ctx context.Context, q Question) (*Explanation, error)
 	x.ReplayedSteps = int(x.Step - x.FromStep)
 	fmt.Fprintf(s.Notes, "replaying %s from %s\n", countOf(x.ReplayedSteps, "step"), start)
 
+	if s.files, err = q.Run.SelectFiles(ctx, x.Step, &s.Job.What.Program); err != nil {
+		return nil, err
+	}
 	s.hostProbe = q.Run.HostProbe
 	s.useStore = func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
 		return do(ctx, unchangedStore{q.Run.Store})

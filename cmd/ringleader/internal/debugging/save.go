@@ -58,8 +58,8 @@ func (s *Session) saveState(ctx context.Context, t *trainer, q Question, st *che
 	if w.Program.Stream {
 		err = copyObjects(ctx, q.Run.Store, store, fmt.Sprintf("%s/%s", checkpoints.PartsFolder, w.Digest()))
 	}
-	if err == nil && w.Program.Archive != "" {
-		err = copyObjects(ctx, q.Run.Store, store, project.NameCopy(w.Program.Archive))
+	if archive := cmp.Or(w.Program.Archive, s.files.Archive); err == nil && archive != "" {
+		err = copyObjects(ctx, q.Run.Store, store, project.NameCopy(archive))
 	}
 	if err != nil {
 		return "", err
@@ -74,6 +74,10 @@ func (s *Session) saveState(ctx context.Context, t *trainer, q Question, st *che
 		manifest.Libraries = map[string]string{hostprobe.ManifestKey: q.Run.HostProbe}
 	}
 	dir, err := checkpoints.Write(ctx, store, "", st, spec, manifest)
+	if err == nil && s.files.Archive != "" {
+		origin := checkpoints.Origin{Run: checkpoints.FirstRun, Job: w.Digest().String(), Files: project.RecordInStore(s.files)}
+		err = checkpoints.WriteOrigin(ctx, store, dir, origin)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -17,6 +17,7 @@ from ..core.functions import Functions, Loss, split_loss
 from ..core.memory import drop_writes
 from ..core.messages import BindRequest, Outline, ShardExtra, ShardRequest
 from ..core.tensorfile import TYPES, Stored, store_array
+from ..usercode.stored import stored
 from .gradient import ArrayGradient
 from .pytrees import map_leaves, name_leaves
 
@@ -74,7 +75,8 @@ class ArrayProgram:
 
     def first_values(self) -> Arrays:
         """Returns the parameters with which the training begins."""
-        tree = self.functions.call("init", self.config)
+        with stored.serve_all():
+            tree = self.functions.call("init", self.config)
         stacked = stack_lists(tree) if self.may_stack else None
         self.stacks = stacked is not None
         tree = tree if stacked is None else stacked

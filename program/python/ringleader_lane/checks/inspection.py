@@ -20,11 +20,14 @@ from ..core.messages import (
 )
 from ..core.tensorfile import TYPES, Stored
 from ..runtime.keepers import open_keeper
+from ..runtime.loading import watch_inputs
 from ..runtime.program import Program
 from ..state.keeper import read_state
 from ..usercode.imports import hash_package
 from ..usercode.ownership import Ownership
 from ..usercode.paths import describe_data_files, list_read
+from ..usercode.stored import stored
+from ..usercode.usage import describe_usage
 from ..usercode.world import take_notes, take_sites
 from .gradients import Checked, check_encoder, check_gradients
 from .host import probe_host
@@ -108,7 +111,17 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
             answer["notes"] += take_notes(adapter.batches.processes)
         answer["path_matters"] = Ownership.path_matters
         answer["with_logs"], answer["outdated"] = checked.with_logs[:16], adapter.mends.outdated
+    describe_files(program, request, answer)
     return answer
+
+
+def describe_files(program: Program, request: InspectRequest, answer: Description) -> None:
+    """Ends the inspection, whose gradients may have imported further modules."""
+    modules = program.modules
+    stored.compare_unstored([*modules.imported, *modules.outside])
+    answer["served"] = [path for path in answer["files"] if stored.find_role(path)]
+    if request.get("usage"):
+        answer["usage"] = describe_usage(modules, program.source, answer["imports"])
 
 
 def list_embeddings(program: Program) -> list[str]:
@@ -125,7 +138,8 @@ def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple
         statistics = network.find_statistics(lambda: program.call_network(shards[0]))
     elif request["statistics"]:
         statistics = network.find_statistics(None)
-    first = {**statistics, **program.first_values()}
+    with watch_inputs():
+        first = {**statistics, **program.first_values()}
     tensors: list[Tensor] = [
         {"name": name, "shape": list(value.shape), "statistic": name in statistics}
         for name, value in first.items()
@@ -156,7 +170,8 @@ def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple
 def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tuple[Description, Any]:
     """Is inspect_plain for a program with its own optimizer, which this process also holds."""
     network = cast("ArrayRecipe | TorchRecipe", program.network)
-    first = program.first_values()
+    with watch_inputs():
+        first = program.first_values()
     hashes = {name: fingerprint(value) for name, value in first.items()}
     constants = describe_constants(network.list_frozen())
     answer: Description = {
@@ -164,9 +179,10 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
         **fingerprint_program(program, hashes),
     }
     program.begin_call(0, program.seed)
-    keeper = open_keeper(
-        network, {"job": "", "constants": {}, "fork": None}, None, read_state(None)
-    )
+    with watch_inputs():
+        keeper = open_keeper(
+            network, {"job": "", "constants": {}, "fork": None}, None, read_state(None)
+        )
     model = keeper.collect_state(whole=True)[0]  # refuses a state that cannot be stored
     answer["outline"] = {"beginning": keeper.beginning}
     if request["advise"]:

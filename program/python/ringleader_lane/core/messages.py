@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Any, TypedDict
 
+from .filemessages import DataFile, Usage
 from .streammessages import PartSize, StreamRequest
 
 
@@ -258,6 +259,7 @@ class InspectRequest(TypedDict):
     batch: int  # examples of a shard
     statistics: bool  # without shards: the job before has trained running statistics
     bits: int  # that the sum keeps of the largest element of a block; 0: it has no blocks
+    usage: bool  # with advise: the answer must list the files that the program uses
     imports: list[str]  # packages to hash, unless the answer has all of them for advise
 
 
@@ -303,12 +305,6 @@ class Import(TypedDict):
 
     hash: str  # empty: this machine has no such package
     direct: bool  # the program imports it, and not only an installed package
-
-
-class DataFile(TypedDict):
-    path: str
-    size: int
-    modified_ns: int
 
 
 class SiteNote(TypedDict):
@@ -358,6 +354,8 @@ class Description(TypedDict, total=False):
     sample: str
     files: list[str]
     data_files: list[DataFile]
+    served: list[str]
+    usage: Usage
     modules: dict[str, str]
 
 

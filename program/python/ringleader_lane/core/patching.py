@@ -41,6 +41,16 @@ def rebind_functions(replacements: Mapping[int, object]) -> None:
 Patches = dict[str, Callable[[Any], None]]  # by the name of the module that each gets
 
 
+def ask_later_finders(
+    finder: Any, name: str, path: Sequence[str] | None
+) -> importlib.machinery.ModuleSpec | None:
+    """Returns what an import would find if a member of sys.meta_path passed."""
+    for later in sys.meta_path[sys.meta_path.index(finder) + 1 :]:
+        if hasattr(later, "find_spec") and (spec := later.find_spec(name, path, None)):
+            return spec
+    return None
+
+
 class AfterImport(importlib.abc.MetaPathFinder):
     """Patches a module when the script imports it, so that no other library is loaded."""
 
@@ -50,9 +60,7 @@ class AfterImport(importlib.abc.MetaPathFinder):
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> importlib.machinery.ModuleSpec | None:
-        spec = (
-            importlib.machinery.PathFinder.find_spec(name, path) if name in self.patches else None
-        )
+        spec = ask_later_finders(self, name, path) if name in self.patches else None
         if spec and spec.loader:
             load = spec.loader.exec_module
 

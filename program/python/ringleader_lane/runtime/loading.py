@@ -8,6 +8,8 @@ from collections.abc import Iterator
 
 from ..core.seeds import seed_imports
 from ..usercode.paths import watch_paths
+from ..usercode.stored import stored
+from ..usercode.variables import count_reads
 
 
 @contextlib.contextmanager
@@ -22,5 +24,12 @@ def watch_loading(seed: int, device: str) -> Iterator[None]:
                 block.enter_context(forward_questions())
 
         patch_torch()
-        with seed_imports(seed, patch_torch), watch_paths():
+        with seed_imports(seed, patch_torch), watch_inputs():
             yield
+
+
+@contextlib.contextmanager
+def watch_inputs() -> Iterator[None]:
+    """Records the files and variables that the user's code reads, and serves its stored files."""
+    with stored.serve_all(), watch_paths(), count_reads():
+        yield

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 import linecache
@@ -42,6 +43,7 @@ from ..data.streams import NoExamples, Stream, bind_read
 from ..scripts.opening import open_trainer
 from ..step.variables import GlobalNumbers
 from ..trainers.unrepeated import describe_answer
+from ..usercode.accesses import accesses
 from ..usercode.modules import Modules, add_to_path
 from ..usercode.paths import seen_paths, written_paths
 from ..usercode.withheld import watch_environment
@@ -84,6 +86,8 @@ class Program:
             self.config = {"items": request["items"], **self.config}
         seen_paths.clear()
         written_paths.clear()
+        with contextlib.suppress(FileNotFoundError):  # it has been removed
+            accesses.directory = os.getcwd()
         self.withheld = watch_environment(request["withheld"], self.file, self.device == "cuda")
         offer_to_children(self.file, request["source"])
         self.source: str = request["source"]

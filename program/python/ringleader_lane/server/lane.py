@@ -51,6 +51,7 @@ from ..data.survey import survey_stream
 from ..runtime.keepers import open_keeper
 from ..runtime.program import Program, read_sequences
 from ..state.keeper import Keeper, read_state
+from ..usercode.stored import stored
 from ..usercode.world import tell_questions
 from .offload import Offloading
 
@@ -190,7 +191,8 @@ class Lane(Offloading):
         memory = None if request["alone"] else files[0]
         self.program.begin_call(0, self.program.seed)
         state = read_state(files[-1] if request["restore"] else None)
-        self.keeper = open_keeper(self.recipe, request, memory, state)
+        with stored.serve_all():  # building the optimizer is a part of the loading
+            self.keeper = open_keeper(self.recipe, request, memory, state)
         self.program.network.describe_versions()  # as in bind
         self.program.watch_compiler()
         release_memory()  # of the copies that loading a state makes
@@ -206,7 +208,7 @@ class Lane(Offloading):
 
         program.begin_call(0, program.seed)
         network = cast("TorchRecipe", self.recipe).network
-        with skip_breakpoints():
+        with skip_breakpoints(), stored.serve_all():
             return make_dry_run(
                 program.functions, network, program.config, read_state(state), request
             )

@@ -26,6 +26,7 @@ from ..core.errors import (
     is_local,
     print_trace,
 )
+from ..core.filemessages import ServeFilesRequest
 from ..core.gpu import is_gpu_broken
 from ..core.messages import (
     DebugRequest,
@@ -47,7 +48,11 @@ from ..runtime.program import Program
 from ..scripts.opening import hash_examples
 from ..usercode.blame import describe_error
 from ..usercode.bytecode import Compilations
+from ..usercode.diversion import divert_writes
 from ..usercode.modules import add_to_path
+from ..usercode.stored import stored
+from ..usercode.storedimports import serve_imports
+from ..usercode.storedreads import needs_redirection, serve_reads
 from ..usercode.world import World
 
 Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
@@ -84,9 +89,15 @@ class Opener:
         self.compilations = Compilations()
 
     def divert_writes(self, request: DivertWritesRequest) -> Empty:
-        from ..usercode.diversion import divert_writes
-
         divert_writes(request["folder"], request["writable"], request["caches"])
+        return {}
+
+    def serve_files(self, request: ServeFilesRequest) -> Empty:
+        stored.load(request)
+        if "module" in stored.roles.values():
+            serve_imports()
+        if needs_redirection():
+            serve_reads()
         return {}
 
     def describe_processor(self, _: Empty) -> Mapping[str, object]:
@@ -292,6 +303,8 @@ def serve(
             )
         if os.getpid() != own:
             os._exit(0)  # a copy that the program has made of itself must not answer
+        while stored.notes:
+            channel.send({"note": stored.notes.pop(0)})
         channel.send(reply)
         if broken:
             return

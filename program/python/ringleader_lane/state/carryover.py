@@ -86,6 +86,7 @@ class Fork:
         return now if is_same(old, new) else new * factor
 
     def merge_mappings(self, now: dict[Any, Any], old: dict[Any, Any], new: dict[Any, Any]) -> Any:
+        now, old = match_keys(now, new), match_keys(old, new)
         merged = now.copy()
         for key in {**now, **new}:
             if key not in now:
@@ -96,6 +97,19 @@ class Fork:
             elif key in old:
                 del merged[key]
         return merged
+
+
+def strip_compiled(name: str) -> str:
+    """Returns the name that a tensor or a layer has without torch.compile."""
+    return ".".join(part for part in name.split(".") if part != "_orig_mod")
+
+
+def match_keys(source: dict[Any, Any], new: dict[Any, Any]) -> dict[Any, Any]:
+    """Gives a source's entries, such as averaged weights, the names that they have in the fork."""
+    added = {strip_compiled(k): k for k in new if isinstance(k, str) and k not in source}
+    lost = {k: strip_compiled(k) for k in source if isinstance(k, str) and k not in new}
+    renamed = {key: added[plain] for key, plain in lost.items() if plain in added}
+    return {renamed.get(key, key): value for key, value in source.items()} if renamed else source
 
 
 def refuse_fork(function: str, cause: str, want: str) -> Refused:

@@ -26,6 +26,7 @@ from .bulk import CPU, copy_tensors, list_finite, transfer_tensors
 from .devicehash import hash_with_total
 from .fork.growth import find_grown
 from .fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
+from .fork.names import rename_source
 from .fork.optimizers import Carrier, Source
 from .fork.tables import describe_tables
 from .gradient import lay_out_dense
@@ -101,6 +102,7 @@ class TorchKeeper(Keeper):
         return {**describe_beginning(self.network, self.recipe.first), "arrays": arrays}
 
     def carry_over(self, state: State, fork: Fork) -> None:
+        state, fork.beginning = rename_source(self.network, state, fork.beginning)
         grown = find_grown(self.network, state.tensors, fork)
         tensors = carry_tensors(self.recipe.first, state, fork, grown)
         now, new, parts = state.tree["settings"], read_settings(self.network), state.tree["parts"]

@@ -12,6 +12,7 @@ import contextlib
 import functools
 import io
 import os
+import pkgutil
 import shutil
 import sys
 import threading
@@ -47,6 +48,10 @@ class Builtin:
 
     def __call__(self, /, *arguments: object, **options: object) -> object:
         return self.function(*arguments, **options)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """A data set may hold a function such as open, and be pickled."""
+        return pkgutil.resolve_name, (f"{self.__module__}:{vars(self)['__name__']}",)
 
 
 def imitate(plain: Function, patch: Function) -> Function:
@@ -99,20 +104,54 @@ class Entries(Iterator[Entry], contextlib.ExitStack):
         return next(self.entries)
 
 
-class Diversion(threading.local):
-    """Makes the patches. They step aside while their own thread is inside the overlay."""
+class PathPatches(threading.local):
+    """Patches functions that take paths. The patches step aside while their thread is in a rule."""
 
-    def __init__(self, overlay: Overlay) -> None:
-        self.overlay = overlay
-        self.is_suspended = False
+    is_suspended = False
 
     @contextlib.contextmanager
     def suspend_patches(self) -> Iterator[None]:
+        before = self.is_suspended
         self.is_suspended = True
         try:
             yield
         finally:
-            self.is_suspended = False
+            self.is_suspended = before
+
+    def may_concern(self, _arguments: tuple[object, ...]) -> bool:
+        """Lets a subclass spare most calls the cost of its rules."""
+        return True
+
+    def divert_paths(self, owner: object, name: str, /, **rules: Rule | None) -> None:
+        """Patches a function. `rules` names its first parameters in order; None is for no path."""
+        plain = vars(owner).get(name)
+        if plain is None:  # in this version of the library
+            return
+
+        def patch(*arguments: object, **options: object) -> object:
+            if self.is_suspended or not self.may_concern(arguments):
+                return plain(*arguments, **options)
+            positional = list(arguments)
+            call: Arguments = dict(zip(rules, arguments, strict=False)) | options
+            for i, (parameter, rule) in enumerate(rules.items()):
+                if rule is None or not is_path(call.get(parameter)):
+                    continue
+                with self.suspend_patches():
+                    path = rule(call[parameter], call)
+                if i < len(positional):
+                    positional[i] = path
+                else:
+                    options[parameter] = path
+            return plain(*positional, **options)
+
+        PATCHES.enter_context(replace_attributes(owner, **{name: imitate(plain, patch)}))
+
+
+class Diversion(PathPatches):
+    """Makes the patches of a replay."""
+
+    def __init__(self, overlay: Overlay) -> None:
+        self.overlay = overlay
 
     def find_place(self, path: Path, folder: int | None, follow: bool) -> Place:
         start = "" if folder is None else os.readlink(f"/proc/self/fd/{folder}")
@@ -168,30 +207,6 @@ class Diversion(threading.local):
         if place.find_current() == place.original:  # its log may hold the newest rows
             self.for_changing(place.original + "-wal", call)
         return self.for_changing(path, call)
-
-    def divert_paths(self, owner: object, name: str, /, **rules: Rule | None) -> None:
-        """Patches a function. `rules` names its first parameters in order; None is for no path."""
-        plain = vars(owner).get(name)
-        if plain is None:  # in this version of the library
-            return
-
-        def patch(*arguments: object, **options: object) -> object:
-            if self.is_suspended:
-                return plain(*arguments, **options)
-            positional = list(arguments)
-            call: Arguments = dict(zip(rules, arguments, strict=False)) | options
-            for i, (parameter, rule) in enumerate(rules.items()):
-                if rule is None or not is_path(call.get(parameter)):
-                    continue
-                with self.suspend_patches():
-                    path = rule(call[parameter], call)
-                if i < len(positional):
-                    positional[i] = path
-                else:
-                    options[parameter] = path
-            return plain(*positional, **options)
-
-        PATCHES.enter_context(replace_attributes(owner, **{name: imitate(plain, patch)}))
 
     def wrap_remove(self, plain: Function, remove_place: Callable[[Place], None]) -> Function:
         def remove(path: Path, *, dir_fd: int | None = None) -> None:

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import functools
 import hashlib
 import importlib.machinery
 import importlib.util
 import os
 import sys
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from ..core.errors import MODULE, Code
 from ..core.messages import Import
 from .ownership import is_installed, is_own
+from .stored import stored
 
 # Workers compare the versions and the first gradient of these libraries.
 COMPUTING = ("numpy", "torch", "torchgen", "functorch", "jax", "jaxlib")
@@ -43,13 +46,14 @@ def list_code(place: str) -> Iterator[str]:
 
 def read_code(place: str) -> Iterator[tuple[str, bytes]]:
     for path in list_code(place):
-        with contextlib.suppress(OSError), open(path, "rb") as file:
-            yield os.path.relpath(path, place), file.read()
+        with contextlib.suppress(OSError):
+            yield os.path.relpath(path, place), stored.read_file(path)
 
 
 def hash_package(name: str) -> str:
     """Returns a hash of a package's code, or "" if this machine has no such package."""
-    return hash_places(locate_package(name) if name.isidentifier() else [])
+    places = locate_package(name) if name.isidentifier() else []
+    return stored.hash_package(name) or hash_places(places)
 
 
 def hash_places(places: list[str]) -> str:
@@ -70,14 +74,44 @@ def describe_loose(name: str, path: str) -> dict[str, Import]:
     return {f"{name} ({os.path.basename(path)})": {"hash": hash_places([path]), "direct": True}}
 
 
-def name_imports(text: bytes) -> Iterator[str]:
-    """Yields the top-level packages of the import statements in a module, also in its functions."""
+class Imported(NamedTuple):
+    """A module that some code may import, or an attribute of one."""
+
+    name: str
+    level: int = 0  # the dots before a relative name
+    is_call: bool = False  # of import_module, instead of a statement
+
+
+@functools.cache
+def parse_imports(text: bytes) -> list[Imported]:
+    """Returns the imports in a module, also those in its functions."""
+    found: list[Imported] = []
     with contextlib.suppress(SyntaxError, ValueError):  # its import would fail too
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.Import):
-                yield from (alias.name.partition(".")[0] for alias in node.names)
-            elif isinstance(node, ast.ImportFrom) and not node.level:
-                yield (node.module or "").partition(".")[0]
+                found += (Imported(alias.name) for alias in node.names)
+            elif isinstance(node, ast.ImportFrom):
+                names = (f"{node.module or ''}.{alias.name}".strip(".") for alias in node.names)
+                found += (Imported(name, node.level) for name in names)
+            elif isinstance(node, ast.Call) and (name := read_import_call(node)):
+                found.append(Imported(name, is_call=True))
+    return found
+
+
+def read_import_call(call: ast.Call) -> str:
+    """Returns the name in a call such as import_module("lab.metrics"), or ""."""
+    match call:
+        case ast.Call(
+            ast.Name("import_module" | "__import__") | ast.Attribute(attr="import_module"),
+            [ast.Constant(str(name))],
+        ):
+            return name
+    return ""
+
+
+def name_imports(text: bytes) -> Iterator[str]:
+    """Yields the top-level packages of the import statements in a module, also in its functions."""
+    return (i.name.partition(".")[0] for i in parse_imports(text) if not i.level and not i.is_call)
 
 
 def is_foreign(name: str, before: Iterable[str]) -> bool:

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
-import ast
+import contextlib
 import hashlib
+import io
+import linecache
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from importlib.machinery import SourceFileLoader
+from importlib.util import decode_source
 from types import CodeType
 
 from ..core.errors import Code, Refused
 from ..core.messages import Import
-from .imports import describe_loose, list_imports
-from .ownership import is_own
+from .accesses import accesses
+from .imports import describe_loose, list_imports, parse_imports
+from .ownership import is_own, is_portable
+from .stored import stored
 
 
 class Modules:
-    """Records the program's modules that are imported, and refuses those that were edited."""
+    """Records the program's modules that are imported, and refuses edited ones without a copy."""
 
     def __init__(self, file: str, submitted: dict[str, str]) -> None:
         """submitted has the beginning of the SHA-256 of files, by their path relative to file."""
@@ -25,11 +30,19 @@ class Modules:
         self.imported: dict[str, bytes] = {}  # by path
         self.before = set(sys.modules)
         self.loose: dict[str, Import] = {}  # the modules that were loaded by their paths
+        self.outside: dict[str, bytes] = {}  # like imported, for portable modules in other folders
+        self.origins: dict[str, set[str]] = {}  # the paths of all loaded modules, by name
         get_code = SourceFileLoader.get_code
 
         def check_and_get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
-            self.check_module(os.path.abspath(loader.path))
-            self.loose.update(describe_loose(loader.name, os.path.abspath(loader.path)))
+            path = os.path.abspath(loader.path)
+            self.origins.setdefault(loader.name, set()).add(path)
+            if is_generated(loader.name, path):
+                accesses.written.add(path)
+            self.check_module(path)
+            self.loose.update(describe_loose(loader.name, path))
+            if stored.serves(path):
+                return load_stored(loader.path, lambda: get_code(loader, name))
             return get_code(loader, name)
 
         SourceFileLoader.get_code = check_and_get_code  # type: ignore[assignment,method-assign]
@@ -38,10 +51,14 @@ class Modules:
         return os.path.relpath(path, os.path.dirname(self.file))
 
     def check_module(self, path: str) -> None:
-        if path == self.file or not is_own(path):
+        if path == self.file or not is_portable(path):
             return
-        with open(path, "rb") as module:
-            text = self.imported[path] = module.read()
+        text = stored.read_file(path)
+        stored.compare_late_import(path)
+        if not is_own(path):
+            self.outside[path] = text
+            return
+        self.imported[path] = text
         name = self.name_file(path)
         if not hashlib.sha256(text).hexdigest().startswith(self.submitted.get(name, "")):
             raise Refused(
@@ -60,37 +77,42 @@ class Modules:
         """Returns the packages from outside of the program's folder."""
         return list_imports(self.read_modules(source).values(), self.before)
 
-    def read_modules(self, source: str) -> dict[str, bytes]:
+    def read_modules(self, source: str, follows_calls: bool = False) -> dict[str, bytes]:
         texts = {**self.imported, self.file: source.encode()}
         unread = list(texts)
         while unread:
             path = unread.pop()
-            for other in self.find_imports(path, texts[path]):
+            for other in self.find_imports(path, texts[path], follows_calls):
                 if other not in texts and os.access(other, os.R_OK):
-                    with open(other, "rb") as module:
-                        texts[other] = module.read()
+                    texts[other] = stored.read_file(other)
                     unread.append(other)
         return texts
 
-    def find_imports(self, path: str, text: bytes) -> Iterator[str]:
-        """Yields the files of the folder that the import statements of a module may mean."""
-        try:
-            nodes = list(ast.walk(ast.parse(text)))
-        except (SyntaxError, ValueError):  # its import would fail too
-            return
+    def find_imports(self, path: str, text: bytes, follows_calls: bool) -> Iterator[str]:
+        """Yields the files of the folder that the imports of a module may mean."""
         roots = [r for r in map(os.path.abspath, sys.path) if is_own(r + "/")]
-        for node in nodes:
-            if isinstance(node, ast.Import):
-                names, starts = [alias.name for alias in node.names], roots
-            elif isinstance(node, ast.ImportFrom):
-                names = [f"{node.module or ''}.{alias.name}".strip(".") for alias in node.names]
-                package = os.path.normpath(path + "/.." * node.level)
-                starts = [package] if node.level else roots
-            else:
-                continue
-            for start in starts:
-                for name in names:
+        for name, level, is_call in parse_imports(text):
+            if follows_calls or not is_call:
+                for start in [os.path.normpath(path + "/.." * level)] if level else roots:
                     yield from filter(is_own, list_files(start, name))
+
+
+def is_generated(name: str, path: str) -> bool:
+    """Recognizes the modules that PyTorch writes during a step, when no audit hook is watching."""
+    return name.startswith(("torch._inductor.", "_remote_module_")) and is_portable(path)
+
+
+def load_stored(file: str, load_live: Callable[[], CodeType | None]) -> CodeType | None:
+    """Returns the code of a stored module, and makes tracebacks show its lines."""
+    path = os.path.abspath(file)
+    text = stored.read_file(path)
+    linecache.cache[file] = len(text), None, io.StringIO(decode_source(text)).readlines(), file
+    if not stored.differs(path):  # its cached bytecode saves the compilation
+        with contextlib.suppress(OSError, SyntaxError):  # it is being edited at this moment
+            code = load_live()
+            if not stored.differs(path):
+                return code
+    return compile(text, file, "exec", dont_inherit=True)
 
 
 def list_files(start: str, name: str) -> Iterator[str]:

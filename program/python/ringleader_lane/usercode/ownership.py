@@ -39,6 +39,8 @@ RELAYS = "os", "collections.abc", "torch.distributed.distributed_c10d"
 CARRIERS = "torch", "accelerate"
 # These watch the reads of attributes, and so stand between a property and its reader.
 WATCHERS = f"{PACKAGE}.trainers.attributes.tracker", f"{PACKAGE}.trainers.hooks.foreign"
+# Libraries write modules into these folders, and manage them as caches.
+GENERATED = "/torchinductor_", "/transformers_modules", "/datasets_modules"
 
 
 class Ownership:
@@ -81,6 +83,12 @@ def is_platform_file(path: str) -> bool:
     """Tells whether a file is a part of Python or of Ringleader."""
     is_python = path.startswith((sys.base_prefix + "/lib", "<frozen")) and not is_installed(path)
     return is_python or f"/{PACKAGE}/" in path
+
+
+def is_portable(path: str) -> bool:
+    """Tells whether a job may store a module: it is neither installed nor a library's output."""
+    is_generated = any(folder in path for folder in GENERATED)
+    return is_own(path) or not (is_installed(path) or is_platform_file(path) or is_generated)
 
 
 class Origin(NamedTuple):
@@ -170,6 +178,16 @@ def find_calling_line(depth: int = 1) -> SourceLine:
         frame, is_watched = frame.f_back, is_watched or module in WATCHERS
     origin = Origin(module.partition(".")[0], frame.f_code.co_filename, is_watched)
     return SourceLine(origin, frame.f_lineno)
+
+
+def find_asker() -> Origin:
+    """Returns the innermost caller that is neither Ringleader nor one of RELAYS."""
+    for frame, _ in traceback.walk_stack(sys._getframe(1)):
+        module = str(frame.f_globals.get("__name__"))
+        package = module.partition(".")[0]
+        if module not in RELAYS and package != PACKAGE:
+            return Origin(package, frame.f_code.co_filename)
+    return Origin(PACKAGE, "")
 
 
 def list_callers() -> tuple[list[SourceLine], int]:

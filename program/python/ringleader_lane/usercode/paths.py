@@ -10,12 +10,16 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-from ..core.messages import DataFile
-from .ownership import is_installed
+from ..core.filemessages import DataFile
+from .accesses import accesses, make_absolute
+from .imports import STANDARD
+from .ownership import find_caller, is_installed
+from .stored import stored
 
 MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
 CODE = (".py", ".pyc", ".so")
+KERNEL_FOLDERS = "/proc/", "/sys/"
 SYSTEM_FOLDERS = ("/etc/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
 
 seen_paths: dict[str, bool] = {}  # in order, as the program has spelled them; True: it was read
@@ -25,11 +29,16 @@ written_paths: set[str] = set()  # those of seen_paths that the program creates 
 @contextlib.contextmanager
 def watch_paths() -> Iterator[None]:
     """Records the paths that Python opens or lists, except for its own and those of the system."""
-    prefixes = (*(p + "/" for p in (sys.prefix, sys.base_prefix)), "/proc/", "/sys/", "/dev/")
+    prefixes = (*(p + "/" for p in (sys.prefix, sys.base_prefix)), *KERNEL_FOLDERS, "/dev/")
 
     def record(event: str, arguments: tuple[Any, ...]) -> None:
-        if event in EVENTS and isinstance(arguments[0], (str, os.PathLike)):
+        if event == "os.rename":
+            record_access("open", os.fsdecode(arguments[1]), os.O_WRONLY)
+        elif event in EVENTS and isinstance(arguments[0], (str, os.PathLike)):
             path = os.fsdecode(arguments[0])
+            if stored.is_own_access(path):
+                return
+            record_access(event, path, arguments[2] if event == "open" else 0)
             is_code = path.endswith(CODE) or is_installed(path + "/") or path in sys.path
             if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
                 only_writes = event == "open" and arguments[2] & os.O_WRONLY
@@ -45,6 +54,18 @@ def watch_paths() -> Iterator[None]:
         # Python cannot remove a hook, and calls it for each id() and each hash of a tensor. So the
         # hook becomes a function of C without an effect.
         hook.__setstate__((operator.is_, (), None, None))
+
+
+def record_access(event: str, path: str, flags: int) -> None:
+    """Is called by the audit hook, and must not fail the program's call."""
+    if is_installed(path) or "__pycache__" in path or path.startswith(KERNEL_FOLDERS):
+        return
+    caller = find_caller(2)
+    with contextlib.suppress(OSError, ValueError), stored.patches.suspend_patches():
+        if event == "open" and not path.startswith(STANDARD):
+            accesses.record_open(path, flags)
+        elif event in ("os.listdir", "os.scandir") and "<frozen importlib" not in caller.path:
+            accesses.listed.add(make_absolute(path))
 
 
 def advise_relative() -> str:

@@ -6,6 +6,7 @@ import os
 from typing import Any
 
 from .ownership import find_caller, is_beside
+from .variables import list_missing, warn_of_variable
 
 VISIBLE = "CUDA_VISIBLE_DEVICES"
 
@@ -14,8 +15,10 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
     """Returns a set that gets each withheld variable which code in the program's folder reads.
 
     With has_gpu, VISIBLE keeps its value, and the set gets it if the program tries to change it.
+    A read of a variable that only the submitter had causes a warning.
     """
     asked = set()
+    missing = list_missing()
 
     class Watched(type(os.environ)):  # type: ignore[misc]
         was_cleared = False
@@ -23,9 +26,13 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
         def __getitem__(self, name: str) -> Any:
             if name in withheld and is_beside(find_caller().path, file):
                 asked.add(name)
+            if name in missing:
+                missing.discard(name)
+                warn_of_variable(name)
             return super().__getitem__(name)
 
         def __setitem__(self, name: str, value: str) -> None:
+            missing.discard(name)
             if not has_gpu or name != VISIBLE:
                 super().__setitem__(name, value)
             elif not self.was_cleared or value != self[name]:
@@ -51,6 +58,6 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
 
     if has_gpu:
         put, os.putenv = os.putenv, put_other
-    if withheld or has_gpu:
+    if withheld or missing or has_gpu:
         os.environ.__class__ = Watched
     return asked

@@ -27,6 +27,7 @@ from ...usercode.ownership import find_caller
 from ..parts import Parts
 from ..settings import put_inline
 from ..states import Path, leave_out_parameters, list_held
+from .names import rename_source
 from .optimizers import Carrier, Source
 from .schedules import is_schedule, list_keys
 
@@ -120,7 +121,7 @@ def observe_updates(
 ) -> DryRun:
     first = decode_tree(state.tree["first"], lambda number: number)
     now = decode_tree(state.tree["optimizer"], lambda _: None)
-    described = state.tree["parts"]
+    described = rename_source(parts.network, state, None)[0].tree["parts"]
     fork = Fork({"step": request["step"], "reseeded": False, "beginning": None}, 0)
     source = Source(first, now, described["classes"], described["groups"], {})
     carrier = Carrier(parts, source, fork, functions.has("update"))

@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/release"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// jobFiles is what a job takes along besides its spec.
+type jobFiles struct {
+	copy    *project.Copy    // nil: no command has opened the program, or it has a project
+	project *project.Project // that was uploaded; may be nil
+	git     job.StoredFiles  // the state of the repository, for a job without a copy
+}
+
+// shareCopy lets the later jobs of a sweep load from the files of the first one with their program.
+func (s *Submitter) shareCopy(program *job.Program, files *jobFiles) {
+	key := job.Program{File: program.File, Source: program.Source, Directory: program.Directory}
+	if files.copy == nil {
+		files.copy = s.copies[key]
+	} else if s.copies != nil && s.copies[key] == nil {
+		s.copies[key] = files.copy
+	}
+}
+
+// noteUnopened says what a job stores if this machine has not seen which files it uses.
+func (s *Submitter) noteUnopened(program *job.Program, files *jobFiles) {
+	switch {
+	case s.NoStoreFiles || program.File == "" || files.copy != nil:
+	case program.Archive != "":
+		fmt.Fprintln(s.Warn, "the job stores only its project, because a worker opens it")
+	default:
+		fmt.Fprintf(s.Warn, "the job stores only %s, because a worker opens it; what.program.project stores its other files too\n",
+			printable.Escape(filepath.Base(program.File)))
+	}
+}
+
+var errOldCluster = errors.New("that needs version 0.12 or later on all coordinators")
+
+// uploadCopy stores a job's files below the coordinators' --stores, and returns their record. After
+// an error, the record has only the git state.
+func uploadCopy(ctx context.Context, cl *client.Client, files *project.Copy) (job.StoredFiles, error) {
+	gitOnly := job.StoredFiles{Commit: files.Record.Commit, Dirty: files.Record.Dirty}
+	info, err := cl.Cluster(ctx)
+	if err != nil {
+		return gitOnly, err
+	}
+	if info.LogVersion < release.StoredFiles.LogVersion() {
+		return gitOnly, errOldCluster
+	}
+	archive := files.Archive()
+	record := files.Record
+	if record.Archive, err = cl.StoreProject(ctx, archive.Digest(), archive.Pack); err != nil {
+		return gitOnly, err
+	}
+	return record, nil
+}
+
+// submitWithFiles uploads a job's files, and submits it. A job whose files cannot be stored is
+// submitted without them. A repeated key keeps the files of its first submission.
+func (s *Submitter) submitWithFiles(ctx context.Context, cl *client.Client, request *preparedJob) (*rpcpb.JobInfo, error) {
+	files := request.files.copy
+	if files == nil {
+		request.StoredFiles = project.EncodeRecord(request.files.git)
+		return cl.Submit(ctx, request.SubmitJobRequest)
+	}
+	if request.Key != "" { // no job would name the upload of a repeat, so none would remove it
+		old, err := cl.Check(ctx, request.SubmitJobRequest)
+		if status.Code(err) == codes.AlreadyExists {
+			return nil, s.offerFirstCopy(ctx, cl, err, request)
+		}
+		if keepsKey(old) {
+			s.warnOfRepeat(ctx, cl, old, files)
+			return cl.Submit(ctx, request.SubmitJobRequest)
+		}
+	}
+	record, unstored := uploadCopy(ctx, cl, files)
+	request.StoredFiles = project.EncodeRecord(record)
+	j, err := cl.Submit(ctx, request.SubmitJobRequest)
+	line := files.Summarize()
+	switch {
+	case err != nil || line == "":
+	case unstored != nil:
+		s.printNotes([]string{project.WarnOfUnstored(unstored.Error())})
+	case j.StoredFiles.GetArchive() == "":
+		s.printNotes([]string{project.WarnOfUnstored(errOldCluster.Error())})
+	default:
+		fmt.Fprintln(s.Warn, line)
+	}
+	return j, err
+}
+
+// listEditedSince names the files that differ from those of a job, which may be nil.
+func listEditedSince(ctx context.Context, cl *client.Client, j *rpcpb.JobInfo, now *project.Copy) ([]string, error) {
+	record := project.DecodeRecord(j.GetStoredFiles())
+	if record.Archive == "" || filepath.Base(record.Archive) == project.ArchiveName(now.Archive().Digest()) {
+		return nil, nil
+	}
+	var packed bytes.Buffer
+	if err := cl.ReadProject(ctx, record.Archive, &packed); err != nil {
+		return nil, err
+	}
+	first, err := project.ReadCopy(&packed, record)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", record.Archive, err)
+	}
+	return first.ListEdited(now), nil
+}
+
+func (s *Submitter) warnOfRepeat(ctx context.Context, cl *client.Client, old *rpcpb.JobInfo, now *project.Copy) {
+	edited, err := listEditedSince(ctx, cl, old, now)
+	if err != nil {
+		s.printNotes([]string{fmt.Sprintf("today's files cannot be compared with those of the job with this key: %v", err)})
+	} else if len(edited) > 0 {
+		s.printNotes([]string{fmt.Sprintf("the job with this key keeps the files that its first submission has stored (changed since: %s); "+
+			"to train with today's files, use a new --key", printable.QuoteNames(edited))})
+	}
+}
+
+// offerFirstCopy completes the refusal of a used key if edited files may have caused it.
+func (s *Submitter) offerFirstCopy(ctx context.Context, cl *client.Client, refusal error, request *preparedJob) error {
+	old := s.findJob(ctx, request.Key)
+	edited, _ := listEditedSince(ctx, cl, old, request.files.copy) // the refusal stands anyway
+	if len(edited) == 0 {
+		return refusal
+	}
+	return fmt.Errorf("%w. That job has its own copy of %s; if it has stopped, `ringleader job retry %s` continues it with the stored code",
+		refusal, printable.QuoteNames(edited), old.Id)
+}

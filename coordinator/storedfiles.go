@@ -1,0 +1,59 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/release"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// checkStoredFiles refuses a job that names another person's files, which its program could print.
+func checkStoredFiles(ctx context.Context, files *rpcpb.StoredFiles, p *job.Program, stores string) error {
+	archive := files.GetArchive()
+	err := errors.Join(checkText("stored_files.archive", archive, maxURL), checkText("stored_files.commit", files.GetCommit(), maxName))
+	switch caller := identity.CallerOf(ctx); {
+	case err != nil:
+		return status.Error(codes.InvalidArgument, err.Error())
+	case archive == "":
+	case p.File == "" || p.Archive != "":
+		return status.Errorf(codes.InvalidArgument, "stored_files.archive is %s; expected one only for a program without what.program.archive", archive)
+	case caller.Role == identity.Submitter && !isUploaded(archive, projectFolder(ctx, stores)):
+		return status.Errorf(codes.PermissionDenied, "stored_files.archive %s does not belong to %s; expected one that was uploaded under this name", archive, caller)
+	}
+	return nil
+}
+
+// recordStoredFiles returns Demand.stored_files for a new job. It is nil while a coordinator is too
+// old for it, and the submitter then warns.
+func (n *submission) recordStoredFiles(ctx context.Context) *logpb.StoredFiles {
+	ctx, cancel := context.WithTimeout(ctx, versionLimit)
+	defer cancel()
+	f := n.StoredFiles
+	if f == nil || !n.l.c.hasAgreedOn(release.StoredFiles) && n.l.c.requireLevel(ctx, release.StoredFiles) != nil {
+		return nil
+	}
+	return &logpb.StoredFiles{Archive: f.Archive, Count: f.Count, StoredMs: f.StoredMs, Commit: f.Commit, Dirty: f.Dirty, OnCluster: !n.Local}
+}
+
+func describeStoredFiles(j *logpb.Job) *rpcpb.StoredFiles {
+	f := j.Demand.GetStoredFiles()
+	if f == nil {
+		return nil
+	}
+	return &rpcpb.StoredFiles{Archive: f.Archive, Count: f.Count, StoredMs: f.StoredMs, Commit: f.Commit, Dirty: f.Dirty, OnCluster: f.OnCluster}
+}
+
+// isOwnCopy reports whether a request names the stored files of a job that the caller may change.
+// Like a project, they are not served to those who may only read its checkpoints.
+func (s *storeService) isOwnCopy(ctx context.Context, req *rpcpb.ReadFileRequest) bool {
+	j, err := s.jobs.findOwnJob(ctx, req.Id)
+	return err == nil && j.Demand.StoredFiles.GetArchive() != "" && req.Name == project.NameCopy(req.Name)
+}

@@ -1,0 +1,326 @@
+package project
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+const (
+	maxRead    = 1 << 20 // bytes; a larger file that a program reads is data
+	maxMarkers = 200
+	indexRoom  = 8 << 20 // of MaxBytes
+)
+
+// Usage is what a program has used while it was loaded. All paths are absolute.
+type Usage struct {
+	Directory string   // the working directory
+	Modules   []string // that it imports or may import, and that are not installed
+	Siblings  []string // the other modules of the packages in its folder
+	Compiled  []string // the code of editable packages with compiled extensions
+	Read      []string // other files
+	Relative  []string // those that it has named from Directory
+	Written   []string
+	Listed    []string          // folders
+	Replaced  map[string][]byte // what it has read in the files that have changed since
+	Packages  map[string]Package
+	Variables []string // that its own code has read
+}
+
+// Loading describes how a command has opened a program.
+type Loading struct {
+	Usage
+	Program     job.Program
+	Selected    *Project // by Program.Project; nil: it has none
+	Base        *Copy    // from which it was loaded; nil: from the disk alone
+	Began       time.Time
+	Environment []string // the names of the variables that it has inherited
+	// HasSecret reports whether a text contains the value of one of the job's secrets.
+	HasSecret func(text string) bool
+}
+
+// capture decides for each file whether it is stored, only compared, or left out.
+type capture struct {
+	*Copy
+	loading  *Loading
+	git      *repositories
+	room     int      // in bytes
+	overflow []string // files for which there was no room
+}
+
+// Capture returns the copy of a loaded program's files, and warnings. It refuses nothing: a file
+// that cannot be stored stays live. docs/guides/trainer/files.md has the rules as a table.
+func Capture(l Loading) (*Copy, []string) {
+	c := capture{Copy: beginCopy(&l), loading: &l, git: newRepositories(l.Program.File)}
+	_, size := c.Files().Size()
+	c.room = MaxBytes - indexRoom - int(size)
+	c.git.findIgnored(slices.Concat(l.Modules, []string{c.Main}))
+
+	c.addProject(roleModule)
+	for _, name := range l.Modules {
+		c.addModule(name)
+	}
+	c.addProject(roleIncluded)
+	for _, name := range l.Compiled {
+		c.compareFile(name)
+	}
+	for _, name := range l.Siblings {
+		if c.git.isTracked(name) {
+			c.storeFile(name, roleModule)
+		}
+	}
+	if l.Base == nil {
+		for _, name := range c.git.listMarkers() {
+			c.addMarker(name)
+		}
+	}
+	for _, name := range sortByCrowding(l.Read) {
+		c.addRead(name)
+	}
+	c.completeIndex()
+	c.Record.Count = len(c.files)
+	if l.Base == nil {
+		c.Record.Commit, c.Record.Dirty = c.git.readState(slices.Collect(maps.Keys(c.files)))
+	}
+	return c.Copy, c.listWarnings()
+}
+
+// beginCopy returns a copy with the files of the base, or else with the program's own file.
+func beginCopy(l *Loading) *Copy {
+	c := &Copy{files: map[string]file{}}
+	if l.Base != nil {
+		*c = *l.Base
+		c.files = maps.Clone(c.files)
+	} else {
+		c.Main = l.Program.File
+		c.Root = path.Dir(c.Main)
+		if real, err := filepath.EvalSymlinks(c.Root); err == nil && real != c.Root {
+			c.Link, c.LinkTarget = FindMove(c.Root, real)
+		}
+		c.Directory = c.nameFile(l.Directory)
+		c.files[c.Main] = newFile([]byte(l.Program.Source), 0)
+		c.Record.StoredMs = l.Began.UnixMilli()
+	}
+	c.Roles = maps.Collect(maps.All(c.Roles)) // unlike maps.Clone, it never returns nil
+	c.Compared = maps.Collect(maps.All(c.Compared))
+	c.Packages = maps.Collect(maps.All(c.Packages))
+	c.Listings = maps.Collect(maps.All(c.Listings))
+	c.Roles[c.Main] = roleMain
+	return c
+}
+
+// nameFile returns the path under which the index has a file.
+func (x *Index) nameFile(name string) string {
+	if !isBelow(name, x.LinkTarget) {
+		return name
+	}
+	viaLink := path.Join(x.Link, name[len(x.LinkTarget):])
+	if resolveLinks(viaLink) != resolveLinks(name) {
+		return name
+	}
+	return viaLink
+}
+
+// addProject adds the files with one role of those that project and include select.
+func (c *capture) addProject(role Role) {
+	l := c.loading
+	if l.Selected == nil || l.Base != nil {
+		return
+	}
+	written := map[string]bool{}
+	for _, name := range l.Written {
+		written[c.nameFile(name)] = true
+	}
+	if role == roleModule {
+		c.Project = l.Program.Project
+	}
+	for _, relative := range l.Selected.listNames() {
+		name := path.Join(l.Program.Project, relative)
+		if isModule := path.Ext(name) == ".py"; isModule != (role == roleModule) || name == c.Main {
+			continue
+		}
+		if !written[name] && (role == roleIncluded || c.git.canAnswer(name)) {
+			c.storeContent(name, l.Selected.files[relative], role)
+		}
+		if c.Roles[name] == "" {
+			c.Project = ""
+		}
+	}
+}
+
+func (c *capture) addModule(name string) {
+	switch {
+	case c.git.isTracked(name):
+		c.storeFile(name, roleModule)
+	case c.isHidden(name):
+	case c.git.mayIgnore(name):
+		c.compareFile(name)
+	default:
+		c.storeFile(name, roleModule)
+	}
+}
+
+// addMarker stores only that a hidden file exists, since even a comment may hold a credential.
+func (c *capture) addMarker(name string) {
+	role := roleMarker
+	if info, err := os.Stat(name); err == nil && info.Size() == 0 && slices.Contains(c.loading.Read, name) {
+		role = roleRead
+	}
+	c.storeContent(c.nameFile(name), newFile(nil, 0), role)
+}
+
+func (c *capture) addRead(name string) {
+	if len(c.overflow) > 0 && len(c.Compared) >= MaxFiles || c.isHidden(name) {
+		return
+	}
+	if _, isReplaced := c.loading.Replaced[name]; !isReplaced {
+		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxRead {
+			return
+		}
+	}
+	if c.git.isTracked(name) {
+		c.storeFile(name, roleRead)
+	} else if c.isNear(c.nameFile(name)) {
+		c.compareFile(name)
+	}
+}
+
+// isHidden does not count hidden folders that contain the program.
+func (c *capture) isHidden(name string) bool {
+	name = c.nameFile(name)
+	return isHidden(name[len(findCommonFolder(path.Dir(c.Main), name)):])
+}
+
+// isNear reports whether a file belongs to the user's work, and not to the system.
+func (c *capture) isNear(name string) bool {
+	folders := []string{path.Dir(c.Main), c.Directory, c.nameFile(c.git.own.top)}
+	for _, p := range c.loading.Packages {
+		folders = append(folders, p.Places...)
+	}
+	return slices.ContainsFunc(folders, func(folder string) bool {
+		return path.Dir(name) == folder || folder != "/" && isBelow(name, folder)
+	})
+}
+
+// isNew reports whether the index lacks a path, and may have it.
+func (c *capture) isNew(name string) bool {
+	return c.Roles[name] == "" && c.Compared[name] == "" && checkName(name[1:]) == nil && !c.loading.HasSecret(name)
+}
+
+func (c *capture) storeFile(name string, role Role) {
+	content, isReplaced := c.loading.Replaced[name]
+	if name = c.nameFile(name); !c.isNew(name) {
+		return
+	}
+	var mode os.FileMode
+	if info, err := os.Stat(name); err == nil {
+		mode = info.Mode()
+	}
+	if !isReplaced {
+		var err error
+		if content, err = os.ReadFile(name); err != nil {
+			return // the program cannot read it either
+		}
+	}
+	c.storeContent(name, newFile(content, mode), role)
+}
+
+func (c *capture) storeContent(name string, f file, role Role) {
+	switch {
+	case !c.isNew(name):
+	case len(c.files) >= MaxFiles-1 || len(f.content) > c.room: // the index is a file too
+		c.overflow = append(c.overflow, name)
+		c.compareFile(name)
+	default:
+		c.room -= len(f.content)
+		c.files[name] = f
+		c.Roles[name] = role
+		c.Root = findCommonFolder(c.Root, name)
+	}
+}
+
+func (c *capture) compareFile(name string) {
+	content, isReplaced := c.loading.Replaced[name]
+	if name = c.nameFile(name); len(c.Compared) >= MaxFiles || !c.isNew(name) {
+		return
+	}
+	if isReplaced {
+		c.Compared[name] = fmt.Sprintf("%x", sha256.Sum256(content))
+	} else if sum := hashFile(name); sum != "" {
+		c.Compared[name] = sum
+	}
+}
+
+// hashFile returns the SHA-256 of a regular file in hex, or "" if it cannot be read.
+func hashFile(name string) string {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	h := sha256.New()
+	if _, err := io.Copy(h, f); err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
+}
+
+func (c *capture) listWarnings() (warnings []string) {
+	if err := c.git.findFailure(); err != nil && (len(c.Compared) > 0 || c.loading.Selected != nil) {
+		warnings = append(warnings, WarnOfUnstored(fmt.Sprintf("git cannot say which of them may hold credentials (%v)", err)))
+	}
+	if len(c.overflow) > 0 {
+		warnings = append(warnings, WarnOfUnstored(fmt.Sprintf("the limit of %d files and %d MiB leaves no room for %s and others",
+			MaxFiles, MaxBytes>>20, printable.QuoteNames(c.shortenNames(c.overflow[:1])))))
+	}
+	return warnings
+}
+
+// findCommonFolder returns the innermost folder at or above a folder that contains a file.
+func findCommonFolder(folder, name string) string {
+	for folder != "/" && !isBelow(name, folder) {
+		folder = path.Dir(folder)
+	}
+	return folder
+}
+
+// sortByCrowding puts first the files that have few others like them, so that a limit drops data
+// before configuration. A file's crowd is the product of the branches on the way to it, where its
+// extension counts as one more folder.
+func sortByCrowding(names []string) []string {
+	locate := func(name string) string { return path.Join(path.Dir(name), "*"+path.Ext(name), path.Base(name)) }
+	parent := func(node string) string { return node[:max(0, strings.LastIndexByte(node, '/'))] }
+	seen := map[string]bool{}
+	branches := map[string]float64{}
+	for _, name := range names {
+		for node := locate(name); node != "" && !seen[node]; node = parent(node) {
+			seen[node] = true
+			branches[parent(node)]++
+		}
+	}
+	crowds := map[string]float64{}
+	for _, name := range names {
+		crowd := 1.0
+		for node := locate(name); node != ""; node = parent(node) {
+			crowd *= branches[parent(node)]
+		}
+		crowds[name] = crowd
+	}
+	return slices.SortedFunc(slices.Values(names), func(a, b string) int {
+		return cmp.Or(cmp.Compare(crowds[a], crowds[b]), cmp.Compare(a, b))
+	})
+}

@@ -1,0 +1,109 @@
+package project
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// describeLoading runs a shell script in a new folder. The program there has imported the named
+// Python files, and read the others.
+func describeLoading(t *testing.T, script string, used ...string) Loading {
+	dir := t.TempDir()
+	run(t, dir, "sh", "-ec", script)
+	l := Loading{Program: job.Program{File: dir + "/train.py"}, HasSecret: func(string) bool { return false }}
+	l.Directory = dir
+	for _, name := range used {
+		if filepath.Ext(name) == ".py" {
+			l.Modules = append(l.Modules, filepath.Join(dir, name))
+		} else {
+			l.Read = append(l.Read, filepath.Join(dir, name))
+		}
+	}
+	return l
+}
+
+func TestWhichFilesAreStored(t *testing.T) {
+	const files = "for f in net.py keys.py a.json b.json .env; do echo 1 > $f; done; touch .root; head -c 1048577 /dev/zero > big.bin;"
+	const ignore = "echo keys.py > .gitignore;"
+	for _, c := range []struct{ name, script, stored, compared string }{
+		{"no git", "", "keys.py net.py", "a.json b.json"},
+		{"only a .gitignore", ignore, "net.py", "a.json b.json keys.py"},
+		{"clone", ignore + "git init -q; git add a.json .env .root big.bin", ".root a.json net.py", "b.json keys.py"},
+		{"tracked links", ignore + "git init -q; ln -sf b.json a.json; ln -sf keys.py net.py; git add a.json net.py", "", "a.json b.json keys.py net.py"},
+		{"broken clone", "echo broken > .git", "", "a.json b.json keys.py net.py"},
+	} {
+		got, warnings := Capture(describeLoading(t, files+c.script, "net.py", "keys.py", "a.json", "b.json", ".env", "big.bin"))
+		stored := strings.Join(got.Files().listNames(), " ")
+		compared := strings.Join(got.shortenNames(slices.Sorted(maps.Keys(got.Compared))), " ")
+		if stored != strings.TrimSpace(c.stored+" train.py") || compared != c.compared || (len(warnings) > 0) != (c.name == "broken clone") {
+			t.Errorf("%s: stored %q, compared %q, warnings %q", c.name, stored, compared, warnings)
+		}
+	}
+}
+
+func TestDataLeavesRoomForConfiguration(t *testing.T) {
+	slowtest.Mark(t)
+	l := describeLoading(t, "mkdir data; touch z.json z.py", "z.json", "z.py")
+	for i := range MaxFiles + 5 {
+		l.Read = append(l.Read, fmt.Sprintf("%s/data/%d.json", l.Directory, i))
+		noError(t, os.Link(l.Read[0], l.Read[i+1]))
+	}
+	run(t, l.Directory, "sh", "-c", "git init -q; git add .")
+	c, warnings := Capture(l)
+	if c.Roles[l.Read[0]] != roleRead || c.Roles[l.Modules[0]] != roleModule || len(warnings) != 1 {
+		t.Errorf("expected the module, the configuration and one warning; got %q", warnings)
+	}
+	packed, record := packCopy(t, c)
+	_, err := ReadCopy(bytes.NewReader(packed), record)
+	noError(t, err)
+}
+
+func packCopy(t *testing.T, c *Copy) ([]byte, job.StoredFiles) {
+	packed, err := c.Archive().Pack()
+	noError(t, err)
+	return packed, job.StoredFiles{Archive: ArchiveName(c.Archive().Digest())}
+}
+
+func TestCopyIsWholeOrRefused(t *testing.T) {
+	l := describeLoading(t, "echo edited > net.py", "net.py")
+	l.Replaced = map[string][]byte{l.Modules[0]: []byte("as it was imported")}
+	c, _ := Capture(l)
+	packed, record := packCopy(t, c)
+	random := rand.New(rand.NewPCG(1, 2))
+	for flips := range 500 {
+		damaged := slices.Clone(packed)
+		for range flips % 3 {
+			damaged[random.IntN(len(damaged))] ^= 1 << random.IntN(8)
+		}
+		got, err := ReadCopy(bytes.NewReader(damaged), record)
+		if flips%3 == 0 {
+			noError(t, err)
+		}
+		if err == nil && string(got.files[l.Modules[0]].content) != "as it was imported" {
+			t.Fatalf("the copy has %v", got.files)
+		}
+	}
+}
+
+func TestEditsInAMovedProject(t *testing.T) {
+	const files = "git init -q; echo 1 | tee a.json b.json c.json net.py; git add .;"
+	before, _ := Capture(describeLoading(t, files, "a.json", "b.json", "net.py"))
+	after, _ := Capture(describeLoading(t, files+"echo 2 > b.json", "a.json", "b.json", "c.json", "net.py"))
+	if edited := before.ListEdited(after); !slices.Equal(edited, []string{"b.json", "c.json"}) {
+		t.Errorf("got %q", edited)
+	}
+}

@@ -1,0 +1,143 @@
+package project
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+)
+
+// Warnings about a job's files begin with these words. The Python side uses them too.
+const (
+	filesDiffer        = "the job's files differ"
+	filesUnstored      = "the job's files are not all stored"
+	environmentDiffers = "the job's environment differs"
+	copyUnusable       = "the job's stored files cannot be used"
+)
+
+// IsWarning reports whether a note says that a job may not run with what it was submitted with. A
+// summary repeats such notes.
+func IsWarning(note string) bool {
+	return slices.ContainsFunc([]string{filesDiffer, filesUnstored, environmentDiffers, copyUnusable},
+		func(words string) bool { return strings.HasPrefix(note, words) })
+}
+
+// WarnOfUnstored returns the warning for a job that has to read some of its files from the disk.
+func WarnOfUnstored(cause string) string {
+	return filesUnstored + ", so do not edit them while you need the job: " + printable.Escape(cause)
+}
+
+// WarnOfUnusable returns the warning for a program that is loaded without its copy.
+func WarnOfUnusable(cause string) string {
+	return copyUnusable + ", so the program reads the files on disk as they are now: " + printable.Escape(cause)
+}
+
+// WarnOfUnreadable is WarnOfUnusable for a copy that could not be read.
+func WarnOfUnreadable(url string, err error) string {
+	return WarnOfUnusable(fmt.Sprintf("%s is damaged, missing or out of reach (%v)", url, err))
+}
+
+// WarnOfEdits returns the warning for a run that continues with edited files. before and now are
+// the values of what.program.numerics.
+func WarnOfEdits(edited []string, before, now string) string {
+	gradient := ""
+	_, first, _ := strings.Cut(before, " gradient ")
+	if !strings.HasSuffix(now, first) {
+		gradient = ", and the first gradient has changed too"
+	}
+	return fmt.Sprintf("%s from those that its checkpoint was trained with (changed: %s)%s. The run continues with today's files; "+
+		"--resume without a job file uses those of the checkpoint", filesDiffer, printable.QuoteNames(edited), gradient)
+}
+
+// Summarize says in one line what is stored. It returns "" for a program without further files.
+func (c *Copy) Summarize() string {
+	switch {
+	case len(c.Compared) > 0:
+		names := c.shortenNames(sortByCrowding(slices.Collect(maps.Keys(c.Compared))))
+		return fmt.Sprintf("stored %d of the program's files with the job; only compared: %s", len(c.files), printable.QuoteNames(names))
+	case c.HasFurtherFiles():
+		return fmt.Sprintf("stored %d files with the job", len(c.files))
+	}
+	return ""
+}
+
+// shortenNames makes paths relative to the program's folder, unless that makes them longer.
+func (c *Copy) shortenNames(names []string) (short []string) {
+	for _, name := range names {
+		if relative, err := filepath.Rel(path.Dir(c.Main), name); err == nil && len(relative) < len(name) {
+			name = relative
+		}
+		short = append(short, name)
+	}
+	return short
+}
+
+// hashRecorded returns the SHA-256 of a stored or compared file, or "".
+func (c *Copy) hashRecorded(name string) string {
+	if f, isStored := c.files[name]; isStored {
+		return fmt.Sprintf("%x", f.sum)
+	}
+	return c.Compared[name]
+}
+
+// listRecorded returns the stored and compared files that have content, in order.
+func (c *Copy) listRecorded() []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(c.files)), maps.Keys(c.Compared))
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool { return c.Roles[name] == roleMarker })
+}
+
+// listPlaces returns where a file of c may be for another index, whose project may have moved.
+func (c *Copy) listPlaces(name string, other *Index) (places []string) {
+	follow := func(from, to string) {
+		if relative, err := filepath.Rel(from, name); err == nil && to != "" {
+			places = append(places, path.Join(to, relative))
+		}
+	}
+	if name == c.Main {
+		return []string{other.Main}
+	}
+	follow(path.Dir(c.Main), path.Dir(other.Main))
+	places = append(places, name)
+	follow(c.Directory, other.Directory)
+	for key, p := range other.Packages {
+		if own := c.Packages[key].Places; len(own) > 0 && len(p.Places) > 0 && own[0] != p.Places[0] && isBelow(name, own[0]) {
+			follow(own[0], p.Places[0])
+		}
+	}
+	return places
+}
+
+// findCounterpart returns the hash of a file of c in another index, or "".
+func (c *Copy) findCounterpart(name string, other *Index, hash func(string) string) string {
+	for _, place := range c.listPlaces(name, other) {
+		if sum := hash(place); sum != "" {
+			return sum
+		}
+	}
+	return ""
+}
+
+// ListEdited names the files that differ in a later copy. A file that only one of them has counts
+// if the program has read it there. A new or removed module shows in the code that imports it.
+func (c *Copy) ListEdited(later *Copy) []string {
+	edited := slices.DeleteFunc(c.listRecorded(), func(name string) bool {
+		sum := c.findCounterpart(name, &later.Index, later.hashRecorded)
+		return sum == c.hashRecorded(name) || sum == "" && path.Ext(name) == ".py"
+	})
+	added := slices.DeleteFunc(later.listRecorded(), func(name string) bool {
+		return later.Roles[name] != roleRead || later.findCounterpart(name, &c.Index, c.hashRecorded) != ""
+	})
+	return append(c.shortenNames(edited), later.shortenNames(added)...)
+}
+
+// ListEditedOnDisk names the files that are different or missing for the program at a path.
+func (c *Copy) ListEditedOnDisk(main string) []string {
+	return c.shortenNames(slices.DeleteFunc(c.listRecorded(), func(name string) bool {
+		return c.findCounterpart(name, &Index{Main: main}, hashFile) == c.hashRecorded(name)
+	}))
+}

@@ -1,0 +1,61 @@
+"""The messages about a program's files: see pyproc/filerequests.go and internal/project."""
+
+from __future__ import annotations
+
+from typing import TypedDict
+
+
+class ServeFilesRequest(TypedDict):
+    tree: str
+    index: str
+    moved_from: str
+    moved_to: str
+    always: bool
+    stored_ms: int
+    on_cluster: bool
+
+
+class Package(TypedDict):
+    """See project.Package."""
+
+    places: list[str]
+    loaded: bool
+    hash: str
+
+
+class Index(TypedDict, total=False):
+    """See project.Index."""
+
+    main: str
+    directory: str
+    link: str
+    link_target: str
+    roles: dict[str, str]
+    compared: dict[str, str]
+    relative: list[str]
+    packages: dict[str, Package]
+    landmarks: list[str]
+    listings: dict[str, list[str]]
+    variables: list[str]
+
+
+class Usage(TypedDict):
+    """See project.Usage."""
+
+    directory: str
+    modules: list[str]
+    siblings: list[str]
+    compiled: list[str]
+    read: list[str]
+    relative: list[str]
+    written: list[str]
+    listed: list[str]
+    replaced: dict[str, str]
+    packages: dict[str, Package]
+    variables: list[str]
+
+
+class DataFile(TypedDict):
+    path: str
+    size: int
+    modified_ns: int

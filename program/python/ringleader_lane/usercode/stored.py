@@ -1,0 +1,265 @@
+"""Decides whether a path means the live file or the job's stored copy of it.
+
+A file has up to three paths. The *recorded* one is where the submitter had it, and is its key in
+the index. The *live* one is where the program looks for it on this machine. The *copy* lies below
+the unpacked tree. storedimports.py and storedreads.py have the patches that ask this module.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import os
+from collections.abc import Iterable, Iterator
+
+from ..core.errors import list_some
+from ..core.filemessages import Index, ServeFilesRequest
+from .accesses import MAX_SIZE, accesses, read_content
+from .diversion import PathPatches
+
+MAX_LINKED = 1000  # entries of a folder that link_neighbours handles
+CODE_ROLES = "main", "module"
+STEADY_ROLES = *CODE_ROLES, "included"  # these come from the copy after the loading too
+# project.IsWarning recognizes these words.
+DIFFERS = "the job's files differ"
+INCLUDE = "what.program.include gives all workers the same content"
+
+
+def is_below(path: str, folder: str) -> bool:
+    return path == folder or path.startswith(os.path.join(folder, ""))
+
+
+def move_path(path: str, old: str, new: str) -> str:
+    """Replaces the folder at the beginning of a path, if it is there."""
+    return os.path.normpath(f"{new}/{path[len(old) :]}") if old and is_below(path, old) else path
+
+
+class StoredPatches(PathPatches):
+    def may_concern(self, arguments: tuple[object, ...]) -> bool:
+        """Passes over a path whose last two parts are no stored names, as in most data sets."""
+        if stored.is_loading or not arguments or not isinstance(arguments[0], str):
+            return True
+        return not stored.names.isdisjoint(arguments[0].rsplit("/", 2)[-2:])
+
+
+class StoredFiles:
+    """Has no files until `load` is called, so a job without a copy sees only live ones."""
+
+    def __init__(self) -> None:
+        self.request: ServeFilesRequest
+        self.index: Index = {}
+        self.roles: dict[str, str] = {}  # by recorded path
+        self.compared: dict[str, str] = {}  # SHA-256, by recorded path
+        self.recorded: dict[str, str] = {}  # of stored and compared files, by live path
+        self.children: dict[str, set[str]] = {}  # the names that lead to stored files, by folder
+        self.folders: dict[str, str] = {}  # the recorded path of each of those live folders
+        self.names: set[str] = set()  # of the children of all folders
+        self.verdicts: dict[str, tuple[object, bool]] = {}  # of `differs`, with the file's stamp
+        self.is_loading = False
+        self.patches = StoredPatches()
+        self.notes: list[str] = []  # that the worker has not got yet
+        self.named: set[str] = set()
+
+    def load(self, request: ServeFilesRequest) -> None:
+        self.request = request
+        with open(request["index"], "rb") as file:
+            self.index = json.load(file)
+        self.roles = self.index["roles"]
+        self.compared = self.index.get("compared", {})
+        self.mount("/", "/")
+        if request["moved_to"]:
+            self.mount(request["moved_from"], request["moved_to"])
+        if self.runs_in_tree():
+            self.link_neighbours()
+            self.add_landmarks()
+        if link := self.index.get("link"):
+            self.mount(link, self.index["link_target"])
+            self.mount(link, os.path.realpath(link))
+        with contextlib.suppress(FileNotFoundError):  # the working directory has been removed
+            self.mount_directory(os.getcwd())
+
+    def mount(self, recorded: str, live: str) -> None:
+        """Makes the files at or below a recorded path appear at a live one."""
+        for path in (*self.roles, *self.compared):
+            if is_below(path, recorded):
+                self.add_path(move_path(path, recorded, live.rstrip("/")), path)
+
+    def mount_directory(self, here: str) -> None:
+        """Lets relative paths lead to the same files as in the submitter's working directory."""
+        there = self.index.get("directory", here)
+        if there == here:
+            return
+        relative = set(self.index.get("relative", ()))
+        for path in (*self.roles, *self.compared):
+            if path in relative or (is_below(path, there) and self.roles.get(path) != "marker"):
+                live = os.path.join(here, os.path.relpath(path, there))
+                self.add_path(os.path.normpath(live), path)
+
+    def add_path(self, live: str, recorded: str) -> None:
+        self.recorded.setdefault(live, recorded)
+        if recorded not in self.roles:
+            return
+        folder, name = os.path.split(live)
+        while name and name not in self.children.setdefault(folder, set()):
+            self.children[folder].add(name)
+            self.names.add(name)
+            recorded = os.path.dirname(recorded)
+            self.folders.setdefault(folder, recorded)
+            folder, name = os.path.split(folder)
+
+    def link_neighbours(self) -> None:
+        """Lets a program that runs in the tree reach what still exists, such as ../data."""
+        for folder in set(self.folders.values()):
+            with contextlib.suppress(OSError):  # it is gone too
+                names = os.listdir(folder)
+                for name in names if len(names) <= MAX_LINKED else ():
+                    path = os.path.join(folder, name)
+                    if not os.path.lexists(self.name_copy(path)):
+                        os.symlink(path, self.name_copy(path))
+
+    def add_landmarks(self) -> None:
+        """Makes them folders, so that they exist, but a read fails instead of finding nothing."""
+        for path in self.index.get("landmarks", ()):
+            with contextlib.suppress(OSError):  # the tree links to the real one
+                os.mkdir(self.name_copy(path))
+
+    def name_copy(self, recorded: str) -> str:
+        return self.request["tree"] + recorded
+
+    def name_live(self, recorded: str) -> str:
+        return move_path(recorded, self.request["moved_from"], self.request["moved_to"])
+
+    def is_own_access(self, path: str) -> bool:
+        """Tells whether an audited call is Ringleader's, or goes to the copy of a stored file."""
+        if self.patches.is_suspended:
+            return True
+        return (
+            bool(self.roles) and path.startswith(self.request["tree"]) and not self.runs_in_tree()
+        )
+
+    def runs_in_tree(self) -> bool:
+        return self.request["moved_to"] == self.request["tree"]
+
+    def find_role(self, live: str) -> str:
+        """Returns "" for a file that is not stored."""
+        return self.roles.get(self.recorded.get(live, ""), "")
+
+    def serves_all(self) -> bool:
+        return self.is_loading or self.request["always"]
+
+    def serves(self, live: str) -> bool:
+        """Tells whether a file must have its stored content at this time."""
+        role = self.find_role(live)
+        return role in STEADY_ROLES or (bool(role) and self.serves_all())
+
+    def read_file(self, live: str) -> bytes:
+        """Returns the stored content of a file, or else the live one."""
+        path = self.name_copy(self.recorded[live]) if self.serves(live) else live
+        with open(path, "rb") as file:
+            return file.read()
+
+    def differs(self, live: str) -> bool:
+        """Tells whether a stored file has been edited, removed or made unreadable."""
+        with self.patches.suspend_patches():
+            try:
+                status = os.stat(live)
+            except OSError:
+                return True
+            if self.find_role(live) == "marker":
+                return False
+            stamp = status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+            if live not in self.verdicts or self.verdicts[live][0] != stamp:
+                content = read_content(self.name_copy(self.recorded[live])) or b""
+                self.verdicts[live] = stamp, read_content(live, len(content)) != content
+        return self.verdicts[live][1]
+
+    def is_older(self, live: str) -> bool:
+        """Tells whether the last change of a file precedes the submission."""
+        try:
+            changed = max(os.stat(live).st_ctime_ns, os.lstat(live).st_ctime_ns)
+        except OSError:
+            return False
+        return changed < self.request["stored_ms"] * 10**6 and os.access(live, os.R_OK)
+
+    def is_machines_own(self, live: str) -> bool:
+        """Tells whether a file that differs does so on purpose, like a list of local paths."""
+        return self.request["on_cluster"] and self.is_older(live)
+
+    def choose_file(self, live: str) -> str | None:
+        """Returns the copy if it must be read instead of a live file. Patches are suspended."""
+        if not self.serves(live) or not self.differs(live):
+            return None
+        if self.find_role(live) not in STEADY_ROLES and self.is_machines_own(live):
+            return None
+        return self.name_copy(self.recorded[live])
+
+    def hash_package(self, name: str) -> str:
+        """Returns the submitter's hash of a stored package, unless its unstored code differs."""
+        package = self.index.get("packages", {}).get(name)
+        if package is None:
+            return ""
+        for live, path in self.recorded.items():
+            is_unstored = path in self.compared and path.endswith(".py")
+            is_inside = is_unstored and any(is_below(path, place) for place in package["places"])
+            if is_inside and self.has_other_hash(live):
+                return ""
+        return package["hash"]
+
+    def has_other_hash(self, live: str) -> bool:
+        content = read_content(live)
+        expected = self.compared[self.recorded[live]]
+        return content is not None and hashlib.sha256(content).hexdigest() != expected
+
+    def is_newcomer(self, live: str) -> bool:
+        """Tells whether a small, visible file has appeared in the project since the submission."""
+        folder = os.path.dirname(self.index["main"])
+        directory = self.index.get("directory", folder)
+        tops = [top for top in (folder, directory) if top != "/" and is_below(live, top)]
+        if not tops or "/." in live[len(tops[0]) :] or is_below(live, self.request["tree"]):
+            return False
+        return not self.is_older(live) and read_content(live, MAX_SIZE) is not None
+
+    def compare_unstored(self, imported: Iterable[str]) -> None:
+        """Warns of the files that the loading has used, and that the copy could not supply."""
+        if not self.roles:
+            return
+        with self.patches.suspend_patches():
+            used = {*accesses.read, *imported} - accesses.written
+            unstored = {live for live, path in self.recorded.items() if path in self.compared}
+            self.warn_of_content(filter(self.has_other_hash, used & unstored))
+            self.warn_of_content(filter(self.is_newcomer, used - self.recorded.keys()))
+            present = {self.recorded[live] for live in unstored if os.path.exists(live)}
+        absent = (path for path in self.compared.keys() - present if not path.endswith(".py"))
+        self.warn("this machine lacks {}, which the program read at its submission", absent)
+
+    def compare_late_import(self, live: str) -> None:
+        """Is compare_unstored for a module that is imported after the loading."""
+        if not self.roles or self.is_loading or self.find_role(live) or live in accesses.written:
+            return
+        if self.has_other_hash(live) if live in self.recorded else self.is_newcomer(live):
+            self.warn_of_content([live])
+
+    def warn_of_content(self, paths: Iterable[str]) -> None:
+        self.warn("the program reads other content in {} than at its submission", paths)
+
+    def warn(self, text: str, paths: Iterable[str]) -> None:
+        """Adds a note whose text has {} for the paths. Each path is named once."""
+        if new := sorted(set(paths) - self.named):
+            self.named.update(new)
+            folder = os.path.dirname(self.name_live(self.index["main"]))
+            names = [min(path, os.path.relpath(path, folder), key=len) for path in new]
+            self.notes.append(f"{DIFFERS}: {text.format(list_some(names))}; {INCLUDE}")
+
+    @contextlib.contextmanager
+    def serve_all(self) -> Iterator[None]:
+        """Surrounds a part of the loading."""
+        before = self.is_loading
+        self.is_loading = True
+        try:
+            yield
+        finally:
+            self.is_loading = before
+
+
+stored = StoredFiles()

@@ -1,0 +1,48 @@
+"""Finds the environment variables that a program had at its submission, and that a worker lacks."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import os
+from collections.abc import Iterator
+from typing import Any
+
+from ..core.patching import replace_attributes
+from .ownership import find_asker
+from .stored import stored
+
+INHERITED = frozenset(os.environ)  # before the program has set any
+reads = collections.Counter[str]()
+
+
+@contextlib.contextmanager
+def count_reads() -> Iterator[None]:
+    """Counts how often the user's code asks for each variable."""
+    plain = os.environ.encodekey
+
+    def encode_name(name: str) -> Any:
+        if name in INHERITED and find_asker().is_users_by_path():
+            reads[name] += 1
+        return plain(name)
+
+    with replace_attributes(os.environ, encodekey=encode_name):
+        yield
+
+
+def list_variables() -> list[str]:
+    """Returns the variables that were read by name, and not just in a copy of them all."""
+    copies = min((reads[name] for name in INHERITED & set(os.environ)), default=0)
+    return sorted(name for name, count in reads.items() if count > copies)
+
+
+def list_missing() -> set[str]:
+    return set(stored.index.get("variables", ())) - INHERITED
+
+
+def warn_of_variable(name: str) -> None:
+    # project.IsWarning recognizes the first words.
+    stored.notes.append(
+        f"the job's environment differs: the program reads the variable {name}, which was set at "
+        "its submission and is missing here; what.program.env sets it on all workers"
+    )
