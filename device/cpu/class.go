@@ -20,12 +20,13 @@ import (
 var source embed.FS
 
 // The source with editedHash differs from the source of version 0.9 only in a line that amd64 does
-// not compile, and in a correction of wrong products that only a oneDNN after 3.2 gets. So amd64
-// keeps the released class. TestReleasedSource checks that nothing else differs.
+// not compile, in a correction of wrong products that only a oneDNN after 3.2 gets, and in zeros
+// between the rows of operands, on which no correct product depends. So the released classes stay.
+// TestReleasedSource checks that nothing else differs.
 const (
 	releasedHash    = "e057c8a0"
 	releasedArmHash = "f017a067" // of version 0.10, the first one for arm64
-	editedHash      = "4d64ff37"
+	editedHash      = "f8c30c52"
 )
 
 func numericsClass() string {

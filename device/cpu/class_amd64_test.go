@@ -11,7 +11,7 @@ import (
 )
 
 // TestReleasedSource restores the source of version 0.9, as its hash confirms, and checks that the
-// compiler sees the same text in both, apart from the correction for later versions of oneDNN.
+// compiler sees the same text in both, apart from the corrections for later versions of oneDNN.
 func TestReleasedSource(t *testing.T) {
 	if got := hashSource(source); got != editedHash {
 		t.Fatalf("the C source has the hash %s, want %s; if the numerics class is meant to change, remove editedHash and this test", got, editedHash)
@@ -21,8 +21,9 @@ func TestReleasedSource(t *testing.T) {
 		t.Fatal(err)
 	}
 	removeStrideCorrection(t, released)
+	removeZeroedGaps(t, released)
 	if got := hashSource(os.DirFS(released)); got != releasedArmHash {
-		t.Fatalf("without the correction, the source has the hash %s; expected %s", got, releasedArmHash)
+		t.Fatalf("without the corrections, the source has the hash %s; expected %s", got, releasedArmHash)
 	}
 	text, err := source.ReadFile("state.c")
 	if err != nil {
@@ -52,6 +53,20 @@ func removeStrideCorrection(t *testing.T, dir string) {
 	}
 	correction := regexp.MustCompile(`#if DNNL_VERSION_MAJOR \* 100 \+ DNNL_VERSION_MINOR > 302\n[^#]*#endif\n+`)
 	if err := os.WriteFile(filepath.Join(dir, "primitive.c"), correction.ReplaceAll(text, nil), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// removeZeroedGaps removes the one statement that writes between the rows of an operand.
+func removeZeroedGaps(t *testing.T, dir string) {
+	t.Helper()
+	text, err := source.ReadFile("gemm.c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const statement = "memset(to + m.cols, 0, (size_t)(o.ld - m.cols) * sizeof *to);\n"
+	withComment := regexp.MustCompile(`\t+//.*\n\t+` + regexp.QuoteMeta(statement))
+	if err := os.WriteFile(filepath.Join(dir, "gemm.c"), withComment.ReplaceAll(text, nil), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

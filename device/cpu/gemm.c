@@ -38,6 +38,8 @@ INLINE cpu_operand cpu_read_operand_body(cpu_lane *l, int slot, cpu_mat m, int t
 			uint16_t *to = (uint16_t *)o.addr + r * o.ld;
 			ELEMENTWISE
 			for (int64_t c = 0; c < m.cols; c++) to[c] = (uint16_t)(half_bits(from[c]) >> 16);
+			// With AMX, oneDNN 3.8 to 3.13.0 multiplies the gap by 0, which would keep a NaN.
+			memset(to + m.cols, 0, (size_t)(o.ld - m.cols) * sizeof *to);
 		} else if (rounding) {
 			float *to = (float *)o.addr + r * o.ld;
 			ELEMENTWISE
