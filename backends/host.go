@@ -98,10 +98,11 @@ func (o Opener) explainOtherData(ctx context.Context, w job.What, opened *progra
 	}
 	// A different first gradient does not keep a run from continuing.
 	w.Program.Numerics = c.Job.What.Program.Numerics
-	difference := hostprobe.Compare(opened.HostProbe, c.Manifest.Libraries[hostprobe.ManifestKey], "where the run was trained")
+	recorded := c.Manifest.Libraries[hostprobe.ManifestKey]
+	difference := hostprobe.Compare(opened.HostProbe, recorded, "where the run was trained")
 	if difference == "" || !hostprobe.MayExplain(w, c.Job.What) {
 		return ""
 	}
-	return fmt.Sprintf("The CPU is the likely cause: %s. Continue on that kind of CPU, or here with `--resume %s --fork` and a new store or --dir; %s",
-		difference, c.URL, hostprobe.Advise(w.Program.Host))
+	return fmt.Sprintf("%s: %s. Continue on that kind of machine, or here with `--resume %s --fork` and a new store or --dir; %s",
+		hostprobe.Blame(opened.HostProbe, recorded), difference, c.URL, hostprobe.Advise(opened.HostProbe, recorded, w.Program.Host))
 }

@@ -172,7 +172,8 @@ func nameChanges(refusal error, c *logpb.JobSubmitted, old *logpb.Job) error {
 	refusal = fmt.Errorf("%w%s", refusal, jobdiff.Format(append(changes, jobdiff.ListFields("how", now.How, was.How)...)))
 	difference := hostprobe.Compare(c.Demand.HostProbe, old.Demand.HostProbe, "where that job was opened")
 	if difference != "" && hostprobe.MayExplain(now.What, was.What) {
-		return fmt.Errorf("%w. The CPU is the likely cause: %s. To repeat the submission, add --open-on-worker", refusal, difference)
+		blame := hostprobe.Blame(c.Demand.HostProbe, old.Demand.HostProbe)
+		return fmt.Errorf("%w. %s: %s. To repeat the submission, add --open-on-worker", refusal, blame, difference)
 	}
 	return refusal
 }

@@ -23,6 +23,6 @@ func (p *Program) blameHost(err error) error {
 	if err == nil || difference == "" || p.Examples != pinned.Examples {
 		return err
 	}
-	return fmt.Errorf("%w. The CPU is the likely cause: %s. Use that kind of CPU, or job submit --open-on-worker; %s",
-		err, difference, hostprobe.Advise(pinned.Host))
+	return fmt.Errorf("%w. %s: %s. Use that kind of machine, or job submit --open-on-worker; %s",
+		err, hostprobe.Blame(p.HostProbe, p.options.HostProbe), difference, hostprobe.Advise(p.HostProbe, p.options.HostProbe, pinned.Host))
 }

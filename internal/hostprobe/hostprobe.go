@@ -1,5 +1,5 @@
-// Package hostprobe compares the arithmetic of the CPUs on which programs prepare their data and
-// their first weights.
+// Package hostprobe compares the arithmetic of the CPUs and C libraries with which programs prepare
+// their data and their first weights.
 //
 // A probe travels as text beside its job, because earlier versions refuse unknown fields in the
 // job itself. It only explains differences: a missing or unreadable probe has none.
@@ -29,12 +29,15 @@ type probe struct {
 	Libraries string            `json:"libraries"`  // with their versions
 	Hashes    map[string]string `json:"hashes"`     // of each operation's result
 	NativeJIT string            `json:"native_jit"` // TORCH_DISABLE_NATIVE_JIT; empty without a GPU
+	Libc      string            `json:"libc"`       // as in "glibc 2.36"; empty: unknown
 }
 
 func decodeBoth(here, there string) (a, b probe, ok bool) {
 	ok = json.Unmarshal([]byte(here), &a) == nil && json.Unmarshal([]byte(there), &b) == nil
 	return a, b, ok
 }
+
+func haveDifferentLibcs(a, b probe) bool { return a.Libc != "" && b.Libc != "" && a.Libc != b.Libc }
 
 // Compare names the operations whose results differ between two probes, and both CPUs. It returns
 // "" if there are none. where describes the second probe, as in "where the job was opened".
@@ -52,6 +55,10 @@ func Compare(here, there, where string) string {
 	if more := len(operations) - named; more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
+	if haveDifferentLibcs(a, b) {
+		a.CPU += ", " + a.Libc
+		b.CPU += ", " + b.Libc
+	}
 	switch {
 	case a.Libraries != b.Libraries:
 		a.CPU += ", with " + a.Libraries
@@ -66,7 +73,7 @@ func Compare(here, there, where string) string {
 // what.program.host, and the other arguments are those of Compare.
 func ListNotes(here, there, where, host string) (notes []string) {
 	if difference := Compare(here, there, where); difference != "" {
-		notes = append(notes, difference+". If the program uses such operations on the CPU, its weights depend on the worker; "+Advise(host))
+		notes = append(notes, difference+". If the program uses such operations on the CPU, its weights depend on the worker; "+Advise(here, there, host))
 	}
 	if a, b, ok := decodeBoth(here, there); ok && a.NativeJIT != "" && b.NativeJIT != "" && a.NativeJIT != b.NativeJIT {
 		notes = append(notes, printable.Escape(fmt.Sprintf("TORCH_DISABLE_NATIVE_JIT is %s on this worker, and %s %s. "+
@@ -75,8 +82,26 @@ func ListNotes(here, there, where, host string) (notes []string) {
 	return notes
 }
 
-// Advise says how to avoid differences in a job with this what.program.host.
-func Advise(host string) string {
+// Blame begins a sentence about the difference that Compare has found.
+func Blame(here, there string) string {
+	switch a, b, _ := decodeBoth(here, there); {
+	case !haveDifferentLibcs(a, b):
+		return "The CPU is the likely cause"
+	case a.CPU == b.CPU:
+		return "The C library is the likely cause"
+	}
+	return "The CPU or the C library is the likely cause"
+}
+
+// Advise says how to avoid the difference between two probes in a job with this what.program.host.
+func Advise(here, there, host string) string {
+	if a, b, _ := decodeBoth(here, there); haveDifferentLibcs(a, b) {
+		const sameLibc = "give all machines the same version of glibc, as one container image does"
+		if host == job.HostPortable || a.CPU == b.CPU {
+			return sameLibc
+		}
+		return sameLibc + ", and set what.program.host: portable in a new run"
+	}
 	if host == job.HostPortable {
 		return "what.program.host: portable does not cover this difference, so select one kind of CPU with how.where"
 	}

@@ -42,3 +42,20 @@ func TestOnlyComputedValuesAreBlamedOnTheCPU(t *testing.T) {
 		}
 	}
 }
+
+func TestLibcIsNamedOnlyIfResultsDiffer(t *testing.T) {
+	const here = `{"cpu": "Xeon", "libraries": "NumPy 2", "libc": "glibc 2.36", "hashes": {"log": "1", "tan": "3"}}`
+	newer := strings.Replace(here, "2.36", "2.41", 1)
+	for _, alike := range []string{newer, xeon} {
+		if got := Compare(here, alike, "there") + Compare(alike, here, "there"); got != "" {
+			t.Errorf("beside %s: %s", alike, got)
+		}
+	}
+	different := strings.Replace(newer, `"3"`, `"4"`, 1)
+	got := Blame(here, different) + strings.Join(ListNotes(here, different, "there", job.HostPortable), "\n")
+	for _, expected := range []string{"The C library is", "of tan differ", "(Xeon, glibc 2.36)", "(Xeon, glibc 2.41)", "same version of glibc"} {
+		if !strings.Contains(got, expected) {
+			t.Errorf("%q lacks %q", got, expected)
+		}
+	}
+}

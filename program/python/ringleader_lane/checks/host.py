@@ -1,4 +1,4 @@
-"""Measures the arithmetic of the host's CPU, on which a program prepares its data.
+"""Measures the arithmetic of the host's CPU and C library, with which a program prepares its data.
 
 Jobs and checkpoints keep the hashes, so an operation with a different input needs a new name.
 """
@@ -6,6 +6,7 @@ Jobs and checkpoints keep the hashes, so an operation with a different input nee
 from __future__ import annotations
 
 import contextlib
+import functools
 import hashlib
 import json
 import os
@@ -23,12 +24,21 @@ if TYPE_CHECKING:
 SIDE = 64  # of the input matrix
 MAX_NAME = 80  # characters of a CPU's name
 
+# NumPy leaves most of these functions to the C library, unless it uses AVX-512.
+FUNCTIONS_BY_DOMAIN = {
+    "positive": "log log2 log10 log1p",
+    "real": "exp exp2 expm1 cbrt sin cos tan sinh cosh tanh arctan arcsinh",
+    "within one": "arcsin arccos arctanh",
+    "above one": "arccosh",
+    "pairs": "power arctan2 hypot logaddexp",
+}
+
 
 def probe_host(device: str) -> str:
     """Returns the JSON that package hostprobe compares. It draws from no shared generator."""
     counts = numpy.arange(SIDE * SIDE) * 611_953 % 1_000_003 + 1
     values = (counts.reshape(SIDE, SIDE) / 2**20).astype(numpy.float32)  # exact on any CPU
-    operations = list_numpy_operations(values)
+    operations = list_numpy_operations(values) | list_elementary_operations(values)
     libraries = f"NumPy {numpy.__version__}"
     native_jit = ""
     if torch := sys.modules.get("torch"):
@@ -41,6 +51,7 @@ def probe_host(device: str) -> str:
         with contextlib.suppress(Exception):  # a build may lack an operation
             hashes[name] = hashlib.sha256(numpy.asarray(operation()).tobytes()).hexdigest()[:8]
     probe = {"cpu": name_cpu(), "libraries": libraries, "hashes": hashes, "native_jit": native_jit}
+    probe["libc"] = name_libc()
     return json.dumps(probe, separators=(",", ":"))
 
 
@@ -54,6 +65,28 @@ def list_numpy_operations(x: NDArray[numpy.float32]) -> Operations:
         "numpy.argsort": lambda: numpy.argsort((x.ravel() * 50).astype(numpy.int64)),  # has ties
         "numpy.matmul": lambda: numpy.vstack([x @ x, x @ x[0]]),
     }
+
+
+def list_elementary_operations(values: NDArray[numpy.float32]) -> Operations:
+    """Covers both precisions. Its inputs come from operations that every host rounds alike."""
+    operations: Operations = {}
+    for dtype in ("float32", "float64"):
+        fractions = values.astype(dtype).ravel()
+        signed = 2 * fractions - 1
+        scales = numpy.resize(numpy.array([0.125, 1, 2, 4, 8], dtype), fractions.size)
+        positive = fractions * scales * scales
+        arguments = {
+            "positive": [positive],
+            "real": [signed * scales],
+            "within one": [signed],
+            "above one": [positive + 1],
+            "pairs": [positive, 3 * signed[::-1]],
+        }
+        for domain, names in FUNCTIONS_BY_DOMAIN.items():
+            for name in names.split():
+                call = functools.partial(getattr(numpy, name), *arguments[domain])
+                operations[f"numpy.{name}({dtype})"] = call
+    return operations
 
 
 def list_torch_operations(values: NDArray[numpy.float32]) -> Operations:
@@ -72,6 +105,13 @@ def list_torch_operations(values: NDArray[numpy.float32]) -> Operations:
         "torch.softmax": lambda: load().softmax(1),
         "torch.matmul": lambda: load()[:7] @ load()[:, :9],
     }
+
+
+def name_libc() -> str:
+    """Returns a text such as "glibc 2.36", or "" for a different C library."""
+    with contextlib.suppress(OSError, ValueError):
+        return os.confstr("CS_GNU_LIBC_VERSION") or ""
+    return ""
 
 
 def name_cpu() -> str:
