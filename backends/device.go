@@ -26,6 +26,8 @@ type DeviceOptions struct {
 	GPUs int
 	// OnlyPrograms leaves a GPU to programs, even if the kernels could run there.
 	OnlyPrograms bool
+	// Watcher hears of the first uses of a GPU; optional.
+	Watcher device.FirstUseWatcher
 }
 
 // OpenDevice opens a CPU or a GPU.
@@ -65,7 +67,7 @@ func openGPU(o DeviceOptions, ordinal int) (device.Device, error) {
 	if o.OnlyPrograms {
 		return openProgramDevice(o, ordinal, errors.New("it was started with --only-programs"))
 	}
-	dev, err := cuda.Open(ordinal, cuda.Options{Lanes: o.Lanes, OwnProducts: o.OwnProducts, WarmUp: true, Shared: o.GPUs > 0})
+	dev, err := cuda.Open(ordinal, cuda.Options{Lanes: o.Lanes, OwnProducts: o.OwnProducts, WarmUp: true, Shared: o.GPUs > 0, Watcher: o.Watcher})
 	if errors.Is(err, cuda.ErrUnsupported) && !errors.Is(err, cuda.ErrDriver) && o.GPUs > 0 {
 		return openProgramDevice(o, ordinal, err)
 	}

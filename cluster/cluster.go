@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
@@ -41,6 +42,7 @@ type Config struct {
 
 	OnlyPrograms  bool          // the workers leave their GPUs to a program
 	NeedsKernels  bool          // a worker ends if the kernels cannot run on its GPU
+	Hang          time.Duration // how.deadlines.hang, which may extend device.FirstUseLimit
 	RaftHeartbeat time.Duration // --raft-heartbeat of the coordinators; 0: the default
 	RingClear     bool          // --ring-encryption off of the coordinators
 	RingTransport string        // --ring-transport of the coordinators; empty: the default
@@ -65,6 +67,7 @@ type Cluster struct {
 	messages  chan Message
 	calls     chan func(context.Context) error // see After
 	stopped   chan struct{}                    // closed by Stop: messages has no reader any more
+	loading   atomic.Pointer[Message]          // the latest eventLoading; nil: none
 }
 
 // New prepares a cluster without processes. New removes what a killed cluster left in config.Dir,
@@ -111,7 +114,7 @@ func (c *Cluster) Start(ctx context.Context, coordinators, workers int, workerFl
 		return err
 	}
 	var noLeader error
-	err = Poll(ctx, StartLimit, fmt.Sprintf("%d workers attached", workers), func(ctx context.Context) (bool, error) {
+	err = c.pollWhileLoading(ctx, fmt.Sprintf("%d workers attached", workers), func(ctx context.Context) (bool, error) {
 		if err := c.checkAlive(); err != nil {
 			return false, err
 		}
@@ -278,7 +281,7 @@ func (c *Cluster) FindLeader(ctx context.Context) (*Process, error) {
 // WaitUntil waits until ok accepts the leader's description of the cluster. condition describes ok
 // in the error text.
 func (c *Cluster) WaitUntil(ctx context.Context, condition string, ok func(*rpcpb.ClusterResponse) bool) error {
-	return Poll(ctx, StartLimit, condition, func(ctx context.Context) (bool, error) {
+	return c.pollWhileLoading(ctx, condition, func(ctx context.Context) (bool, error) {
 		info, err := c.Client.Cluster(ctx)
 		return err == nil && ok(info), nil // an error: the leader may have been killed
 	})

@@ -98,6 +98,8 @@ func (c *Cluster) receiveEvents(p *Process, stdout io.Reader) {
 		m := Message{From: p, At: time.Now()}
 		switch {
 		case json.Unmarshal(lines.Bytes(), &m.Event) != nil:
+		case m.Name == eventLoading:
+			c.loading.Store(&m)
 		case m.Name != eventStoring:
 			c.sendMessage(m)
 		case len(p.storing) == 0:

@@ -18,8 +18,8 @@ import (
 
 // Event is a line of JSON that a supervised process writes on its standard output.
 type Event struct {
-	// Name is attached, asked, assigned, joined, left, step or storing. A lab process also repeats
-	// the name of each order that it has executed.
+	// Name is loading, attached, asked, assigned, joined, left, step or storing. A lab process also
+	// repeats the name of each order that it has executed.
 	Name       string                `json:"event"`
 	Generation ringleader.Generation `json:"generation"`
 	Rank       ringleader.Rank       `json:"rank"`
@@ -34,6 +34,7 @@ type Event struct {
 
 	LearningRate float64 `json:"learning_rate,omitempty"`
 	GradientNorm float64 `json:"gradient_norm,omitempty"`
+	FirstUse     string  `json:"first_use,omitempty"` // what a GPU is loading
 }
 
 // Orders that every supervised process knows.

@@ -57,6 +57,9 @@ want fail 'want it to fall' job
 check declined 1 products=declined --only job
 want fail 'cuBLASLt declined matrix products count=' job
 
+check exclusive 0 "mode=exclusive,shared=$PWD" --only job,repeat
+want pass 'admits one process' job repeat
+
 check old 1 capability=7.0
 want fail 'compute capability 7.0' device
 

@@ -31,6 +31,7 @@ const (
 // joinRing connects this worker to its neighbours, and checks that all members begin with the same
 // state.
 func (g *generation) joinRing(ctx context.Context) error {
+	g.watchFirstUses()
 	how := g.spec.How.Deadlines
 	cfg := allreduce.DefaultConfig()
 	cfg.Job = jobTag(g.assign.JobId)

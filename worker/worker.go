@@ -53,7 +53,10 @@ type Config struct {
 	ExitWhenIdle time.Duration
 	// Storing is called every second while a worker stays longer for an upload; optional.
 	Storing func()
-	Device  device.Device
+	// Stuck is called if a device.FirstUse exceeds its limit; optional. Nothing can interrupt the
+	// driver, so Run may never return, and the caller should end the process.
+	Stuck  func(*DeviceError)
+	Device device.Device
 	// HostDevice has the state of jobs whose gradients other processes compute. nil: Device has it,
 	// and these processes must be able to map its memory.
 	HostDevice device.Device

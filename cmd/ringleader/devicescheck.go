@@ -23,17 +23,18 @@ func (d *deviceCheck) registerFlags(cmd *cobra.Command) {
 	f.BoolVar(&d.isWanted, "check", false, "test whether the GPUs compute correct and repeatable results")
 	f.StringVar(&d.Python, "python", "python3", "PATH: with --check: interpreter that has PyTorch")
 	f.BoolVar(&d.Small, "small", false, "with --check: use tiny models, as an emulated GPU needs")
+	f.BoolVar(&d.Strict, "strict", false, "with --check: also fail if something will not work or will be slow on this machine")
 	f.StringSliceVar(&d.Only, "only", nil, "PARTS: with --check: run only some of "+strings.Join(gpucheck.Parts(), ", "))
 }
 
 // hasFlags tells whether the command line asks for the check, or has one of its options.
 func (d *deviceCheck) hasFlags(cmd *cobra.Command) bool {
-	return d.isWanted || d.Small || len(d.Only) > 0 || cmd.Flags().Changed("python")
+	return d.isWanted || d.Small || d.Strict || len(d.Only) > 0 || cmd.Flags().Changed("python")
 }
 
 func (d *deviceCheck) checkGPUs(cmd *cobra.Command, asJSON bool) error {
 	if !d.isWanted {
-		return exitcode.With(exitcode.Usage, errors.New("--python, --small and --only: expected --check too"))
+		return exitcode.With(exitcode.Usage, errors.New("--python, --small, --strict and --only: expected --check too"))
 	}
 	d.Version = version
 	d.Log = cmd.ErrOrStderr()

@@ -81,8 +81,11 @@ It then trains a small job twice on one GPU, and on all GPUs while a worker is
 killed, and compares the weights. If PyTorch is installed, it also trains a
 program in this way, and with and without the fused kernels.
 
-The check is designed to take two minutes, and prints a report in Markdown. The
-exit code is 1 if a part fails, or if there is no GPU to check.`,
+The check is designed to take two minutes, and prints a report in Markdown. Its
+last lines say what will not work or will be slow on this machine, and how to
+fix that. The exit code is 1 if a part fails, or if there is no GPU to check.
+
+$RINGLEADER_CUBLASLT selects a file of cuBLASLt, here and in all other commands.`,
 		Example: "  ringleader devices\n  ringleader devices --check",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if check.hasFlags(cmd) {
@@ -113,6 +116,10 @@ exit code is 1 if a part fails, or if there is no GPU to check.`,
 						d["limit"] = g.Limit.Error()
 						text += fmt.Sprintf("%-8s %v\n", "", g.Limit)
 					}
+				}
+				if g.IsExclusive {
+					d["exclusive"] = true
+					text += fmt.Sprintf("%-8s admits one process at a time\n", "")
 				}
 				list = append(list, d)
 			}

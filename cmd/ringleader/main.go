@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/device/cuda"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -37,6 +38,7 @@ func main() {
 	sandbox.RunLauncher()
 	build, _ := debug.ReadBuildInfo() // nil without module support
 	version = chooseVersion(version, build)
+	cuda.SelectLibrary(os.Getenv("RINGLEADER_CUBLASLT"))
 	ctx, stop := context.WithCancel(context.Background())
 	pipes.stop = stop
 	w := daemonlog.NewWriter(pipes.guardFile(os.Stderr))

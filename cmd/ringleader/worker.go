@@ -201,6 +201,11 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 	if w.programs {
 		w.device.GPUs = opener.CountGPUs()
 	}
+	if w.supervised {
+		loading := cluster.ReportLoading(os.Stdout)
+		defer loading.Close()
+		w.device.Watcher = loading
+	}
 	if cfg.Device, err = backends.OpenDevice(w.device); err != nil {
 		return cfg, err
 	}
@@ -265,8 +270,10 @@ func (w *workerFlags) runWorker(ctx context.Context, cfg worker.Config) error {
 	defer w.sources.StartPruning()()
 	defer limitGarbage()()
 	scheduleAsBatch()
-	err := worker.Run(ctx, cfg)
+	isStuck, err := runUnlessStuck(ctx, cfg)
 	switch {
+	case isStuck:
+		return exitcode.With(exitcode.Device, err) // closing the device would wait for it
 	case errors.As(err, new(*worker.DeviceError)):
 		err = exitcode.With(exitcode.Device, err)
 	case status.Code(err) != codes.Unknown:

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda"
+	"github.com/ringleader-dev/ringleader/worker"
 )
 
 const kernelCacheVariable = "CUDA_CACHE_PATH"
@@ -37,5 +39,26 @@ func (w *workerFlags) useKernelCache(log *slog.Logger) {
 func logDeclinedProducts(dev device.Device, log *slog.Logger) {
 	if count, example := cuda.DeclinedProducts(dev); count > 0 {
 		log.Warn("cuBLASLt declined matrix products", "count", count, "latest", example)
+	}
+}
+
+// runUnlessStuck is worker.Run, but abandons a worker whose GPU does not return from a first use.
+// The process must then end.
+func runUnlessStuck(ctx context.Context, cfg worker.Config) (isStuck bool, err error) {
+	stuck, giveUp := context.WithCancelCause(context.Background())
+	defer giveUp(nil)
+	cfg.Stuck = func(err *worker.DeviceError) { giveUp(err) }
+	// ctx also ends while the process exits, when an abandoned worker must not begin to drain.
+	working, drain := context.WithCancel(context.WithoutCancel(ctx))
+	detach := context.AfterFunc(ctx, drain)
+	defer detach()
+	ended := make(chan error, 1)
+	go func() { ended <- worker.Run(working, cfg) }()
+	select {
+	case err := <-ended:
+		drain()
+		return false, err
+	case <-stuck.Done():
+		return true, context.Cause(stuck)
 	}
 }

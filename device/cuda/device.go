@@ -28,16 +28,19 @@ type gpu struct {
 	baseline    int64        // bytes in use when the device was opened
 	peak        atomic.Int64 // maximum of bytes in use since then
 
-	lost     atomic.Bool     // the context cannot be used any more, so nothing can be freed
-	library  *blaslt.Library // nil: this package's kernels compute products
-	products string          // describes what computes products, for users
-	advice   string          // see Advice
-	declined declinedProducts
+	lost      atomic.Bool     // the context cannot be used any more, so nothing can be freed
+	library   *blaslt.Library // nil: this package's kernels compute products
+	products  string          // describes what computes products, for users
+	noLibrary error           // see Info
+	advice    string          // see Advice
+	declined  declinedProducts
 
 	report func(device.Launch) // see ReportLaunches
 	check  selfCheck
 	loans  loans
 	pinned pinnedRanges
+	firstUses
+	allocated sync.Map // the bytes at each address of allocateOnce
 
 	mu     sync.Mutex
 	sizes  map[uintptr]int // size of each allocation in bytes
@@ -56,7 +59,7 @@ func List() ([]Info, error) {
 	all := make([]Info, n)
 	for i := range all {
 		if all[i], err = describeGPU(i); err != nil {
-			return nil, fmt.Errorf("list cuda devices: %w", err)
+			return nil, fmt.Errorf("list cuda devices: %w", nameError(err))
 		}
 	}
 	return all, nil
@@ -78,6 +81,8 @@ func describeGPU(ordinal int) (Info, error) {
 		return info, nil
 	}
 	info.Class, info.Products, info.Limit = d.Class(), Products(d), device.CheckPrecision(d, "bfloat16")
+	info.NoLibrary = d.(*gpu).noLibrary
+	info.NoPinning = d.(*gpu).tryPinning()
 	info.Problem = d.Close()
 	return info, nil
 }
@@ -90,7 +95,8 @@ func readHardware(ordinal int) (Info, error) {
 	model, err1 := dev.Name()
 	major, minor, err2 := dev.ComputeCapability()
 	bytes, err3 := dev.TotalMem()
-	return Info{Name: nameOf(ordinal), Model: model, Arch: fmt.Sprintf("sm_%d%d", major, minor), Bytes: bytes}, errors.Join(err1, err2, err3)
+	exclusive, err4 := isExclusive(dev)
+	return Info{Name: nameOf(ordinal), Model: model, Arch: fmt.Sprintf("sm_%d%d", major, minor), Bytes: bytes, IsExclusive: exclusive}, errors.Join(err1, err2, err3, err4)
 }
 
 func nameOf(ordinal int) string { return fmt.Sprintf("cuda:%d", ordinal) }
@@ -108,38 +114,43 @@ func Open(ordinal int, o Options) (device.Device, error) {
 		return nil, fmt.Errorf("open %s: this machine has %d GPUs, counted from 0", nameOf(ordinal), n)
 	}
 	d := &gpu{name: nameOf(ordinal), lanes: max(o.Lanes, 1), kernels: make(map[string]cu.Function), sizes: make(map[uintptr]int)}
+	d.watcher = o.Watcher
 	if d.dev, err = cu.GetDevice(ordinal); err != nil {
-		return nil, fmt.Errorf("open %s: %w", d.name, err)
+		return nil, fmt.Errorf("open %s: %w", d.name, addRemedy(err))
 	}
 	if err := checkGPU(d.dev, o); err != nil {
-		return nil, fmt.Errorf("open %s: %w", d.name, err)
+		return nil, fmt.Errorf("open %s: %w", d.name, addRemedy(err))
 	}
 	// By default, a thread that waits for the GPU spins and takes a core from the batches and the
 	// all-reduce. A driver that refuses the flag still computes correctly.
 	_ = d.dev.SetPrimaryCtxFlags(cu.SchedBlockingSync)
 	if d.ctx, err = d.dev.RetainPrimaryCtx(); err != nil {
-		return nil, fmt.Errorf("open %s: %w", d.name, err)
+		return nil, fmt.Errorf("open %s: %w", d.name, addRemedy(err))
 	}
-	if err := d.withContext(func() error { return errors.Join(d.loadKernels(), d.openProducts(o.OwnProducts)) }); err != nil {
-		return nil, errors.Join(fmt.Errorf("open %s: %w", d.name, err), d.releaseAll())
+	if err = d.withContext(d.loadKernels); err == nil {
+		err = d.withContext(func() error { return d.openProducts(o.OwnProducts) })
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open %s: %w", d.name, addRemedy(err)), d.releaseAll())
 	}
 	if d.library == nil && !o.OwnProducts {
 		d.advice = withoutLibrary
 	}
 	if d.baseline, err = d.bytesInUse(); err != nil {
-		return nil, errors.Join(fmt.Errorf("open %s: %w", d.name, err), d.releaseAll())
+		return nil, errors.Join(fmt.Errorf("open %s: %w", d.name, addRemedy(err)), d.releaseAll())
 	}
 	if o.WarmUp {
 		// Without memory for the small products the GPU opens all the same. The first job then
 		// fails with an error that names the fields to lower.
 		if err := d.warmUp(); err != nil && !errors.As(err, new(*device.OutOfMemory)) {
-			return nil, errors.Join(fmt.Errorf("open %s: warm up: %w", d.name, err), d.Close())
+			return nil, errors.Join(fmt.Errorf("open %s: warm up: %w", d.name, addRemedy(err)), d.Close())
 		}
 	}
 	return d, nil
 }
 
-// warmUp computes a small product of each kind that training uses.
+// warmUp computes a small product of each kind that training uses. It also hashes, as a worker does
+// before it joins its gang and has a heartbeat there.
 func (d *gpu) warmUp() error {
 	l, err := d.NewLane(nil)
 	if err != nil {
@@ -151,6 +162,8 @@ func (d *gpu) warmUp() error {
 		return errors.Join(err, l.Close())
 	}
 	a, b, c := device.Matrix(buf, n, n), device.Matrix(buf.Slice(n*n, buf.N), n, n), device.Matrix(buf.Slice(2*n*n, buf.N), n, n)
+	l.Zero(buf.Addr, buf.Bytes())
+	l.Hash(buf, 0)
 	for _, precision := range d.listPrecisions() {
 		l.SetPrecision(precision)
 		l.MatMul(c, 1, a, false, b, true, 0)  // forward
@@ -168,9 +181,9 @@ func (d *gpu) withContext(f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cu.SetCurrentContext(d.ctx); err != nil {
-		return err
+		return nameError(err)
 	}
-	return f()
+	return nameError(f())
 }
 
 // Name returns "cuda:0", or the same with another number.
@@ -229,7 +242,7 @@ func (d *gpu) releaseAll() error {
 		defer d.loans.mu.Unlock()
 		errs := []error{d.loans.freeAll()}
 		for addr := range d.sizes {
-			errs = append(errs, cu.MemFree(cu.DevicePtr(addr)))
+			errs = append(errs, d.freeMemory(addr))
 		}
 		clear(d.sizes)
 		for start := range d.pinned.Range {

@@ -12,7 +12,11 @@
 // blaslt). The class then also names its version and the number of multiprocessors.
 package cuda
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/ringleader-dev/ringleader/device"
+)
 
 // ErrBuild is the error of builds without this backend.
 var ErrBuild error = unsupported("this build has no kernels for GPUs: those of `make cuda` and `make package` have; programs train there with --allow-programs")
@@ -50,6 +54,8 @@ type Options struct {
 	// Shared says that other processes will use the GPU too. Open then refuses a GPU whose compute
 	// mode would lock them out.
 	Shared bool
+	// Watcher, if it is not nil, hears of each first use from the beginning of Open on.
+	Watcher device.FirstUseWatcher
 }
 
 // Info describes a GPU.
@@ -62,6 +68,10 @@ type Info struct {
 	Class    string // numerics class
 	Products string // what computes matrix products, and if it is not cuBLASLt, the reason
 	Limit    error  // why no built-in model computes in bfloat16 there, or nil
+
+	IsExclusive bool  // the GPU admits one process at a time
+	NoLibrary   error // why no cuBLASLt computes correct products there, or nil
+	NoPinning   error // why the driver pins no host memory, or nil
 
 	// Problem is the reason why this process cannot open the GPU, for example that it is full or
 	// that another process uses it exclusively. Class and Products are then empty.

@@ -91,6 +91,8 @@ func (d *gpu) listPrecisions() []device.Precision {
 }
 
 func (d *gpu) loadImage(name, image string) error {
+	use := d.beginUse(code{name: "the kernels of " + name + ".cu"})
+	defer d.endUse(use)
 	m, err := cu.LoadData(image)
 	if err != nil {
 		return fmt.Errorf("load kernels %s: %w", name, err)

@@ -25,7 +25,8 @@ type lane struct {
 	progress progress
 	bf16     bool // operands of products are bfloat16
 	staging  []byte
-	staged   int // number of staging bytes that pending copies may still read
+	isPinned bool // of staging
+	staged   int  // number of staging bytes that pending copies may still read
 	// an int32 on the device, which kernels set if an index is out of range
 	bad     device.I32
 	scratch scratch // of the current operator
@@ -44,10 +45,13 @@ func (l *lane) openStream() (err error) {
 	if l.stream, err = cu.MakeStream(cu.NonBlocking); err != nil {
 		return fmt.Errorf("make a stream: %w", err)
 	}
-	if l.staging, err = allocatePinned(stagingBytes); err == nil {
-		l.bad.N = 1
-		l.bad.Addr, err = l.dev.allocateZeroed(4)
+	l.staging, err = allocatePinned(stagingBytes)
+	l.isPinned = err == nil
+	if !l.isPinned {
+		l.staging = make([]byte, stagingBytes) // the driver copies it more slowly, and waits
 	}
+	l.bad.N = 1
+	l.bad.Addr, err = l.dev.allocateZeroed(4)
 	if err = errors.Join(err, l.progress.open()); err != nil {
 		return errors.Join(err, l.releaseMemory())
 	}
@@ -61,10 +65,10 @@ func (l *lane) releaseMemory() error {
 	errs = append(errs, l.progress.close())
 	for _, addr := range []uintptr{l.bad.Addr, l.scratch.addr, l.product.addr, l.workspace} {
 		if addr != 0 {
-			errs = append(errs, cu.MemFree(cu.DevicePtr(addr)))
+			errs = append(errs, l.dev.freeMemory(addr))
 		}
 	}
-	if l.staging != nil {
+	if l.isPinned {
 		errs = append(errs, cu.MemFreeHost(unsafe.Pointer(&l.staging[0])))
 	}
 	l.bad.Addr, l.scratch, l.product, l.workspace, l.staging = 0, scratch{}, scratch{}, 0, nil

@@ -56,6 +56,8 @@ func (o op) launch(g grid, c kernel.Call) {
 	for i := range params {
 		params[i] = unsafe.Pointer(&c.Slots[i])
 	}
+	use := o.l.dev.beginUse(code{name: c.Name})
+	defer o.l.dev.endUse(use)
 	f := o.l.dev.kernels[c.Name]
 	if err := o.l.dev.withContext(func() error { return f.Launch(g.x, g.y, 1, c.Threads, 1, 1, c.Shared, o.l.useStream(), params) }); err != nil {
 		o.Fail("launch %s of %d x %d blocks: %w", c.Name, g.x, g.y, o.l.driverError(err))

@@ -73,7 +73,7 @@ func (l *loan) free() error {
 	defer l.mu.Unlock()
 	addr := l.addr
 	l.addr = 0
-	return errors.Join(cu.Synchronize(), cu.MemFree(cu.DevicePtr(addr)))
+	return errors.Join(cu.Synchronize(), l.dev.freeMemory(addr))
 }
 
 // freeAll ends all loans. The context must be current, and the caller holds mu.

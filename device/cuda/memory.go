@@ -32,8 +32,7 @@ func (d *gpu) Malloc(bytes int) (addr uintptr, err error) {
 func (d *gpu) allocateOnce(bytes int) (uintptr, error) {
 	p, err := cu.MemAlloc(int64(max(bytes, 1)))
 	if errors.Is(err, cu.OutOfMemory) {
-		free, total, _ := cu.MemInfo() // used only in the error text
-		return 0, &device.OutOfMemory{Device: d.name, Asked: bytes, Free: int(free), Total: int(total)}
+		return 0, d.explainFullMemory(bytes)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("allocate %d bytes on %s: %w", bytes, d.name, err)
@@ -43,8 +42,30 @@ func (d *gpu) allocateOnce(bytes int) (uintptr, error) {
 	if err := errors.Join(cu.MemsetD8(p, 0, int64(max(bytes, 1))), cu.Synchronize()); err != nil {
 		return 0, errors.Join(fmt.Errorf("clear memory of %s: %w", d.name, err), cu.MemFree(p))
 	}
+	d.allocated.Store(uintptr(p), bytes)
 	d.updatePeak()
 	return uintptr(p), nil
+}
+
+// freeMemory undoes allocateOnce. The context must be current.
+func (d *gpu) freeMemory(addr uintptr) error {
+	d.allocated.Delete(addr)
+	return cu.MemFree(cu.DevicePtr(addr))
+}
+
+// explainFullMemory returns a *device.OutOfMemory. It blames other processes if more memory is
+// missing than a context takes. The context must be current.
+func (d *gpu) explainFullMemory(asked int) error {
+	free, total, _ := cu.MemInfo() // used only in the error text
+	full := &device.OutOfMemory{Device: d.name, Asked: asked, Free: int(free), Total: int(total)}
+	foreign := full.Total - full.Free
+	for _, bytes := range d.allocated.Range {
+		foreign -= bytes.(int)
+	}
+	if foreign <= full.Total/4 {
+		return full
+	}
+	return fmt.Errorf("%w, and other processes and the driver hold %d MiB (%s)", full, foreign>>20, findOthers)
 }
 
 // bytesInUse returns the number of bytes of the GPU's memory that all processes use.
@@ -78,5 +99,5 @@ func (d *gpu) Free(addr uintptr) {
 	}
 	delete(d.sizes, addr)
 	// Sync reports a lost device.
-	_ = d.withContext(func() error { return cu.MemFree(cu.DevicePtr(addr)) })
+	_ = d.withContext(func() error { return d.freeMemory(addr) })
 }

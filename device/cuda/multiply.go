@@ -100,6 +100,8 @@ func (o op) queueLibraryProduct(p *product) bool {
 		Rows: p.dst.Rows, Cols: p.dst.Cols, Inner: p.inner(), StrideA: p.a.Stride, StrideB: p.b.Stride, StrideC: p.dst.Stride,
 		TransA: p.transA, TransB: p.transB, BFloat16: p.a.BFloat16, Rounded: p.dst.BFloat16, Bias: !p.bias.IsZero(),
 	}
+	use := o.l.dev.beginUse(code{shape: shape, accumulates: p.beta != 0})
+	defer o.l.dev.endUse(use)
 	plan := o.planFor(shape)
 	if plan == nil {
 		if o.OK() {

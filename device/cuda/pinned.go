@@ -7,6 +7,7 @@ package cuda
 import "C"
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"unsafe"
@@ -21,7 +22,7 @@ import (
 func allocatePinned(bytes int) ([]byte, error) {
 	var p unsafe.Pointer
 	if code := C.cuMemHostAlloc(&p, C.size_t(bytes), 0); code != C.CUDA_SUCCESS {
-		return nil, fmt.Errorf("allocate %d bytes of pinned memory: error %d of the driver", bytes, int(code))
+		return nil, fmt.Errorf("allocate %d bytes of pinned memory: %s", bytes, nameResult(code))
 	}
 	return unsafe.Slice((*byte)(p), bytes), nil
 }
@@ -50,6 +51,15 @@ func (d *gpu) FreeHost(memory []byte) {
 	_ = d.withContext(func() error { return cu.MemFreeHost(start) })
 }
 
+// tryPinning returns an error if the driver pins no memory.
+func (d *gpu) tryPinning() error {
+	memory, err := d.MallocHost(2 * stagingBytes)
+	if err == nil {
+		d.FreeHost(memory)
+	}
+	return err
+}
+
 var _ device.HostPinner = (*gpu)(nil)
 
 // PinHost implements device.HostPinner.
@@ -59,7 +69,7 @@ func (d *gpu) PinHost(memory []byte) (unpin func(), err error) {
 	start := unsafe.Pointer(&memory[0])
 	err = d.withContext(func() error {
 		if code := C.cuMemHostRegister(start, C.size_t(len(memory)), 0); code != C.CUDA_SUCCESS {
-			return fmt.Errorf("error %d of the driver", int(code))
+			return errors.New(nameResult(code))
 		}
 		return nil
 	})

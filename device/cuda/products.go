@@ -3,42 +3,9 @@
 package cuda
 
 import (
-	"fmt"
-
-	"gorgonia.org/cu"
-
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda/blaslt"
 )
-
-// openProducts opens cuBLASLt, or records why that is not possible. The context must be current.
-func (d *gpu) openProducts(own bool) error {
-	d.products = "kernels of this program"
-	if own {
-		return nil
-	}
-	library, err := blaslt.Open()
-	if err != nil {
-		d.products += fmt.Sprintf(", without cuBLASLt: %v", err)
-		return nil
-	}
-	d.library = library
-	multiprocessors, err := d.dev.Attribute(cu.MultiprocessorCount)
-	if err != nil {
-		return fmt.Errorf("count multiprocessors: %w", err)
-	}
-	fingerprint := library.Fingerprint
-	if d.noBFloat16 != nil {
-		fingerprint = library.FingerprintFloat32
-	}
-	algorithms, err := fingerprint()
-	if err != nil {
-		return err
-	}
-	d.class += fmt.Sprintf("/cublaslt-%s/%dsm-%s", library.Version(), multiprocessors, algorithms)
-	d.products = fmt.Sprintf("cuBLASLt %s (%s)", library.Version(), library.File())
-	return nil
-}
 
 // Products describes for users what computes the matrix products of a device of this package. It
 // returns an empty string for other devices.

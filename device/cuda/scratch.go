@@ -5,8 +5,6 @@ package cuda
 import (
 	"errors"
 
-	"gorgonia.org/cu"
-
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
 )
@@ -38,7 +36,7 @@ func (o op) fitInto(s *scratch, reserve func(s *scratch)) {
 	need := s.taken + s.taken/2 // avoids an allocation at each step of slowly growing batches
 	err := o.l.dev.withContext(func() (err error) {
 		if s.addr != 0 {
-			if err = errors.Join(o.l.waitForStream(), cu.MemFree(cu.DevicePtr(s.addr))); err != nil {
+			if err = errors.Join(o.l.waitForStream(), o.l.dev.freeMemory(s.addr)); err != nil {
 				return err
 			}
 			s.addr, s.room = 0, 0

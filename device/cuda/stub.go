@@ -18,3 +18,9 @@ func Products(device.Device) string { return "" }
 
 // DeclinedProducts returns 0: no device is of this backend.
 func DeclinedProducts(device.Device) (count int64, example string) { return 0, "" }
+
+// DriverVersion returns zeros: this build cannot ask the driver.
+func DriverVersion() (major, minor int) { return 0, 0 }
+
+// SelectLibrary does nothing: this build loads no cuBLASLt.
+func SelectLibrary(string) {}

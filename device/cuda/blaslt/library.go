@@ -10,6 +10,7 @@ import "C"
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 	"unsafe"
 )
@@ -21,21 +22,41 @@ type Library struct {
 	handle unsafe.Pointer
 }
 
-// Open loads the first installed version that can use the GPU whose context is current. The error
+// Open loads the first installed version that gives a handle for the current context. The error
 // has a reason for each file.
 func Open() (*Library, error) {
 	var whyNot []string
 	for file := range searchFiles {
-		l, err := openLibrary(file)
+		l, err := OpenFile(file)
 		if err == nil {
-			if err = l.statusError("create a handle", C.lt_create(l.calls, &l.handle)); err == nil {
-				return l, nil
-			}
-			C.free(unsafe.Pointer(l.calls))
+			return l, nil
 		}
 		whyNot = append(whyNot, err.Error())
 	}
 	return nil, errors.New(strings.Join(whyNot, "; ") + "; found no other in site-packages")
+}
+
+// OpenFile loads one library for the GPU whose context is current. If the file is missing, the
+// error matches fs.ErrNotExist.
+func OpenFile(file string) (*Library, error) {
+	l, err := openLibrary(file)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.statusError("create a handle", C.lt_create(l.calls, &l.handle)); err != nil {
+		C.free(unsafe.Pointer(l.calls))
+		return nil, err
+	}
+	return l, nil
+}
+
+// loaderError is a message of dlopen, which has no error codes.
+type loaderError string
+
+func (e loaderError) Error() string { return string(e) }
+
+func (e loaderError) Is(target error) bool {
+	return target == fs.ErrNotExist && e == "cannot open shared object file: No such file or directory"
 }
 
 // openLibrary loads a library and finds its functions. Their addresses are in C memory, to which
@@ -46,7 +67,7 @@ func openLibrary(file string) (*Library, error) {
 	calls := (*C.struct_lt_calls)(C.calloc(1, C.sizeof_struct_lt_calls))
 	if why := C.lt_open(name, calls); why != nil {
 		C.free(unsafe.Pointer(calls))
-		return nil, fmt.Errorf("open %s: %s", file, strings.TrimPrefix(C.GoString(why), file+": "))
+		return nil, fmt.Errorf("open %s: %w", file, loaderError(strings.TrimPrefix(C.GoString(why), file+": ")))
 	}
 	return &Library{file: file, calls: calls}, nil
 }

@@ -87,6 +87,9 @@ func transposeFlag(yes bool) C.int32_t {
 	return C.LT_OP_N
 }
 
+// WorkspaceBytes returns how much of its workspace Run uses, which is at most Workspace.
+func (p *Plan) WorkspaceBytes() int { return int(p.c.choice.workspace) }
+
 // SetBias sets the vector that later calls of Run add, for a shape with Bias. Its device address is
 // a multiple of ResultAlignment.
 func (p *Plan) SetBias(bias uintptr) error {

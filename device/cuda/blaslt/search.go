@@ -4,9 +4,11 @@ package blaslt
 
 import (
 	"context"
+	"iter"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -18,6 +20,14 @@ var files = []string{"libcublasLt.so.13", "libcublasLt.so.12"}
 // nvidia-cublas and nvidia-cublas-cu12.
 var packageFolders = []string{"nvidia/cu13/lib", "nvidia/cublas/lib"}
 
+// ListFiles yields the libraries to try: only the selected one, unless that is empty.
+func ListFiles(selected string) iter.Seq[string] {
+	if selected != "" {
+		return slices.Values([]string{selected})
+	}
+	return searchFiles
+}
+
 // searchFiles yields the libraries to try. Those of the system's loader come first, so that
 // LD_LIBRARY_PATH chooses among several. Python starts only if no other library was taken.
 func searchFiles(yield func(file string) bool) {
@@ -26,8 +36,13 @@ func searchFiles(yield func(file string) bool) {
 			return
 		}
 	}
+	searched := map[string]bool{}
 	for _, listSites := range []func() []string{listOwnSite, listPythonSites} {
 		for _, site := range listSites() {
+			if searched[site] {
+				continue
+			}
+			searched[site] = true
 			for i, file := range files {
 				file = filepath.Join(site, packageFolders[i], file)
 				if _, err := os.Stat(file); err == nil && filepath.IsAbs(file) && !yield(file) {

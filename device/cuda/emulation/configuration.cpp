@@ -36,6 +36,12 @@ static bool set(Configuration &c, const std::string &setting) {
   if (setting == "pinning=refused") return c.refuses_pinning = true;
   if (setting == "spinning=refused") return c.refuses_spinning = true;
   if (setting == "results=unstable") return c.unstable = true;
+  if (setting == "pinning=none") return c.pins_nothing = c.refuses_pinning = true;
+  if (setting == "versions=checked") return c.checks_versions = true;
+  if (name == "shared" && !value.empty()) return c.shared_folder = value, true;
+  if (name == "slow" && !value.empty()) return c.slow_name = value, true;
+  if (name == "first") return number(value, 1L << 40, &c.first_milliseconds);
+  if (name == "context" && number(value, 1 << 20, &n)) return c.context_bytes = static_cast<size_t>(n) << 20, true;
   if (name == "shard" && number(value, 1 << 20, &n)) return c.shard_seconds = static_cast<double>(n) / 1e3, c.skips_kernels = true;
   if (name == "driver" && number(value, 99999, &n)) return c.driver = static_cast<int>(n), true;
   if (name == "memory" && number(value, 1 << 20, &n)) return c.memory = static_cast<size_t>(n) << 20, true;

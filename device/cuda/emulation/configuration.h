@@ -7,7 +7,7 @@
 // 	memory=MIB          size of the device memory (default 4096)
 // 	devices=N           number of devices (default 1); none: cuInit finds no device
 // 	driver=N            version of the driver (default 13000, for CUDA 13.0)
-// 	mode=exclusive      report the compute mode that admits one process
+// 	mode=exclusive      the compute mode that admits one process; it is enforced with shared
 // 	capability=N.M      compute capability (default 9.0)
 // 	sums=whole          cuBLASLt selects algorithms that do not split sums
 // 	fail=N              fail in the N-th launch and all later calls, as a lost device does
@@ -20,8 +20,15 @@
 // 	spinning=refused    fail each wait in which a real driver would spin
 // 	results=unstable    cuBLASLt's results in bfloat16 depend on the process
 // 	products=declined   cuBLASLt has no algorithm for any shape
+// 	shared=FOLDER       processes with the same folder share the devices and their memory
+// 	context=MIB         device memory that a context takes (default 0)
+// 	pinning=none        pin no memory at all
+// 	versions=checked    cuBLASLt needs a driver for CUDA 13, unless its file's name says 12
+// 	first=MS            the first use of each kernel and kind of product takes this long
+// 	slow=NAME           limit first to one kernel, or to the products with slow=product
 #pragma once
 #include <cstddef>
+#include <string>
 
 namespace emulation {
 struct Configuration {
@@ -32,6 +39,10 @@ struct Configuration {
   size_t memory = size_t(4096) << 20;
   int devices = 1, major = 9, minor = 0, driver = 13000;
   long fail = 0; // 0: never
+  bool pins_nothing = false, checks_versions = false;
+  size_t context_bytes = 0;
+  long first_milliseconds = 0;
+  std::string shared_folder, slow_name;
 };
 const Configuration &configuration();
 // read_configuration reads the variable again. It reports an unknown setting and returns false.

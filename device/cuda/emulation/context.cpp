@@ -52,14 +52,19 @@ Call::Call(bool needs_context) : context(nullptr), refused(CUDA_SUCCESS), guard(
   else if (needs_context) refused = CUDA_ERROR_INVALID_CONTEXT;
 }
 
-static CUctx_st *make_context(CUdevice device, bool primary) {
-  if (!read_configuration()) return nullptr;
+static CUresult make_context(CUcontext *made, CUdevice device, bool primary) {
+  if (!read_configuration()) return CUDA_ERROR_INVALID_VALUE;
   auto context = new CUctx_st;
+  if (CUresult refused = context->tenancy.enter_device(device)) {
+    delete context;
+    return refused;
+  }
   context->device = device, context->primary = primary, context->uses = 1;
   context->launches_to_failure = configuration().fail;
   context->sleeps = primary && (primary_flags[device] & CU_CTX_SCHED_BLOCKING_SYNC);
   contexts.insert(context);
-  return context;
+  *made = context;
+  return CUDA_SUCCESS;
 }
 
 // Reports everything that a program leaves behind in a context. CUDA would not report these leaks.
@@ -127,7 +132,7 @@ CUresult CUDAAPI cuDeviceGetAttribute(int *value, CUdevice_attribute attribute, 
 CUresult CUDAAPI cuCtxCreate_v2(CUcontext *context, unsigned, CUdevice device) {
   Call call(false);
   if (call.refused == CUDA_ERROR_NOT_INITIALIZED) return call.refused;
-  if (!(*context = make_context(device, false))) return CUDA_ERROR_INVALID_VALUE;
+  if (CUresult refused = make_context(context, device, false)) return refused;
   stack.push_back(*context);
   return CUDA_SUCCESS;
 }
@@ -145,8 +150,9 @@ CUresult CUDAAPI cuDevicePrimaryCtxRetain(CUcontext *context, CUdevice device) {
   if (device < 0 || device >= configuration().devices) return CUDA_ERROR_INVALID_DEVICE;
   auto &primary = primaries[device];
   if (primary) primary->uses++;
-  else primary = make_context(device, true);
-  return (*context = primary) ? CUDA_SUCCESS : CUDA_ERROR_INVALID_VALUE;
+  else if (CUresult refused = make_context(&primary, device, true)) return refused;
+  *context = primary;
+  return CUDA_SUCCESS;
 }
 
 CUresult CUDAAPI cuDevicePrimaryCtxSetFlags(CUdevice device, unsigned flags) {

@@ -15,8 +15,9 @@ CUresult CUDAAPI cuMemAlloc(CUdeviceptr *address, size_t bytes) {
   Call call;
   if (call.refused) return call.refused;
   if (bytes == 0) return CUDA_ERROR_INVALID_VALUE;
-  if (used(call.context) + bytes > configuration().memory) return CUDA_ERROR_OUT_OF_MEMORY;
+  if (!call.context->tenancy.claim_memory(used(call.context) + bytes)) return CUDA_ERROR_OUT_OF_MEMORY;
   *address = allocate(call.context, bytes, false);
+  call.context->tenancy.claim_memory(used(call.context)); // with the padding
   return *address ? CUDA_SUCCESS : CUDA_ERROR_OUT_OF_MEMORY;
 }
 
@@ -27,6 +28,7 @@ CUresult CUDAAPI cuMemFree(CUdeviceptr address) {
   if (!address) return CUDA_SUCCESS;
   CUresult result = finish_all(call.context);
   if (!release(address, false)) return CUDA_ERROR_INVALID_VALUE;
+  call.context->tenancy.claim_memory(used(call.context));
   return result;
 }
 
@@ -34,7 +36,7 @@ CUresult CUDAAPI cuMemGetInfo(size_t *free, size_t *total) {
   Call call;
   if (call.refused) return call.refused;
   *total = configuration().memory;
-  return *free = *total - used(call.context), CUDA_SUCCESS;
+  return *free = call.context->tenancy.count_free_bytes(), CUDA_SUCCESS;
 }
 
 CUresult CUDAAPI cuMemGetAddressRange(CUdeviceptr *base, size_t *bytes, CUdeviceptr address) {
@@ -50,6 +52,7 @@ CUresult CUDAAPI cuMemGetAddressRange(CUdeviceptr *base, size_t *bytes, CUdevice
 CUresult CUDAAPI cuMemHostAlloc(void **address, size_t bytes, unsigned) {
   Call call;
   if (call.refused) return call.refused;
+  if (configuration().pins_nothing) return CUDA_ERROR_OUT_OF_MEMORY;
   constexpr size_t of_lane = 4 << 20;
   if (configuration().refuses_pinning && bytes != of_lane) return CUDA_ERROR_OUT_OF_MEMORY;
   *address = reinterpret_cast<void *>(allocate(call.context, bytes, true));

@@ -10,6 +10,7 @@
 #include <thread>
 #include <vector>
 
+#include "tenancy.h"
 #include "timing.h"
 
 namespace emulation {
@@ -28,6 +29,8 @@ struct Context {
   std::set<CUstream> streams;
   std::set<CUevent> events;
   std::set<CUmodule> modules;
+  std::set<std::string> loaded; // see load_code
+  Tenancy tenancy;
 };
 
 // DeviceLock is a recursive and fair lock. With a std::mutex, a thread that launches kernels in a
@@ -67,6 +70,8 @@ CUresult finish(Context *context, CUstream stream);
 CUresult finish_all(Context *context);
 // refuses_wait reports a wait that would spin, if the settings forbid that.
 bool refuses_wait(bool sleeps, const char *function);
+// load_code spends the time of a first use. As under a real driver, all other calls wait too.
+void load_code(Context *context, const std::string &name, const std::string &variant = "");
 // fails counts a launch and returns true if the settings inject a failure into this launch.
 bool fails(Context *context, const char *launch);
 } // namespace emulation

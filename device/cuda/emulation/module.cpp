@@ -59,6 +59,30 @@ static size_t image_bytes(const void *image) {
   return std::strstr(text, ".version ") ? std::strlen(text) : 0;
 }
 
+// fits_device tells whether the device can run an image. Machine code needs its own major version
+// of the compute capability, and no image runs on a device that is older than its target.
+static bool fits_device(const void *image) {
+  int device = 10 * configuration().major + configuration().minor;
+  if (std::memcmp(image, ELFMAG, SELFMAG)) {
+    constexpr char directive[] = ".target sm_";
+    const char *target = std::strstr(static_cast<const char *>(image), directive);
+    return !target || std::atoi(target + std::strlen(directive)) <= device;
+  }
+  Elf64_Ehdr header;
+  std::memcpy(&header, image, sizeof header);
+  int shift = header.e_ident[EI_ABIVERSION] < 8 ? 0 : 8; // CUDA 13 has moved the number
+  int target = header.e_flags >> shift & 0xff;
+  return target / 10 == device / 10 && target <= device;
+}
+
+void load_code(Context *context, const std::string &name, const std::string &variant) {
+  const Configuration &c = configuration();
+  bool is_slow = c.first_milliseconds && (c.slow_name.empty() || c.slow_name == name);
+  if (!is_slow || !context->loaded.insert(name + variant).second) return;
+  report("first use of %s%s", name.c_str(), variant.c_str());
+  std::this_thread::sleep_for(std::chrono::milliseconds(c.first_milliseconds));
+}
+
 bool fails(Context *context, const char *launch) {
   if (!context->launches_to_failure || --context->launches_to_failure > 0) return false;
   report("launch of %s fails, as RINGLEADER_EMULATION says", launch);
@@ -79,6 +103,7 @@ CUresult CUDAAPI cuModuleLoadData(CUmodule *module, const void *image) {
   if (call.refused) return call.refused;
   size_t bytes = image_bytes(image);
   if (!bytes) return report("cuModuleLoadData: the image is neither machine code nor PTX"), CUDA_ERROR_INVALID_IMAGE;
+  if (!fits_device(image)) return CUDA_ERROR_NO_BINARY_FOR_GPU;
   return add_module(call.context, module, std::string(static_cast<const char *>(image), bytes), nullptr);
 }
 CUresult CUDAAPI cuModuleLoadDataEx(CUmodule *module, const void *image, unsigned, CUjit_option *, void **) { return cuModuleLoadData(module, image); }
@@ -179,6 +204,7 @@ CUresult CUDAAPI cuLaunchKernel(CUfunction f, unsigned gx, unsigned gy, unsigned
     return CUDA_ERROR_INVALID_VALUE;
   }
   if (fails(call.context, f->name.c_str())) return call.context->broken;
+  load_code(call.context, f->name);
   time_kernel(stream);
   if (configuration().skips_kernels) return skip_kernel(f->name, parameters, used(call.context)), CUDA_SUCCESS;
   if (f->interpreted) return submit(call.context, stream, interpret_launch(f->name, *f->interpreted, {{gx, gy, gz}, {bx, by, bz}, shared, {}}, parameters));

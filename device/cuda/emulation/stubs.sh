@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints C in which every function of the driver API is defined, weakly. A call then reports
-# that the function is not emulated.
+# that the function is not emulated. A last function has the names of all errors.
 #
 #   stubs.sh cuda.h >stubs.c
 set -euo pipefail
@@ -13,3 +13,6 @@ echo 'extern int emulation_not_emulated(const char *name) __attribute__((weak));
 } | sort -u | while read -r name; do
   echo "__attribute__((weak)) int $name(void) { return emulation_not_emulated ? emulation_not_emulated(\"$name\") : 34; }"
 done
+echo 'const char *emulation_name_result(int result) {'
+sed -nE 's/^ *(CUDA_SUCCESS|CUDA_ERROR_\w+) *= *([0-9]+).*/  if (result == \2) return "\1";/p' "$1"
+echo '  return 0; }'

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/device/cuda"
@@ -84,7 +83,7 @@ func findGangObstacle(gpus []cuda.Info, precision string) error {
 			return err
 		}
 	}
-	if slices.ContainsFunc(gpus, func(g cuda.Info) bool { return g.Class != gpus[0].Class }) {
+	if haveSeveralClasses(gpus) {
 		return skipped{errors.New("GPUs of different numerics classes do not train together; select one model with CUDA_VISIBLE_DEVICES")}
 	}
 	return nil

@@ -25,6 +25,7 @@ func Parts() []string { return []string{"gradient", "job", "program", "fused"} }
 type Options struct {
 	Python string   // interpreter with PyTorch
 	Small  bool     // use sizes that an emulated GPU can compute
+	Strict bool     // fail if the report has limits
 	Only   []string // some of Parts; empty: all
 
 	Version string    // of this binary
@@ -63,6 +64,7 @@ func Run(ctx context.Context, opener backends.Opener, o Options) (*Report, error
 	}
 	c := &checker{Options: o, opener: opener, dir: temp.Path, gpus: gpus, report: newReport(o, gpus)}
 	if c.includes("gradient") || c.includes("job") {
+		c.noteBuiltInLimits(unlisted)
 		err = c.checkBuiltIn(ctx, unlisted)
 	}
 	if err == nil && (c.includes("program") || c.includes("fused")) {
@@ -71,7 +73,7 @@ func Run(ctx context.Context, opener backends.Opener, o Options) (*Report, error
 	if ctx.Err() != nil {
 		err = exitcode.With(exitcode.Interrupted, errors.New("interrupted"))
 	} else if err == nil {
-		err = c.report.judgeChecks()
+		err = c.report.judgeChecks(o.Strict)
 	}
 	return c.report, errors.Join(err, temp.Remove())
 }

@@ -51,6 +51,8 @@ func (c *checker) checkPrograms(ctx context.Context) {
 func (c *checker) writeProgram(ctx context.Context) (file jobFile, err error) {
 	python, err := exec.LookPath(c.Python)
 	if err != nil {
+		remedy := "name an interpreter with --python, or install Python, and then: " + c.describePlatform().adviseOnTorch("python3", torchBuild{})
+		c.report.addLimit(Limit{noPrograms, "there is no interpreter " + c.Python, remedy})
 		return file, skipped{fmt.Errorf("needs PyTorch: --python: %w", err)}
 	}
 	if python, err = filepath.Abs(python); err != nil {
@@ -86,22 +88,29 @@ func (c *checker) countTorchGPUs(ctx context.Context, python string) (int, error
 	cmd.Env = c.opener.Environment
 	cmd.Stderr = &warnings
 	out, err := cmd.Output()
-	var torch struct {
-		Version, CUDA string
-		GPUs          int
-	}
+	var torch torchBuild
 	if err == nil {
 		err = json.Unmarshal(findLastLine(out), &torch)
 	}
+	on := c.describePlatform()
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("import PyTorch in %s: %w: %s", python, err, findLastLine(warnings.Bytes()))
+		err = fmt.Errorf("import PyTorch in %s: %w: %s", python, err, findLastLine(warnings.Bytes()))
+		torch.Version = "broken"
 	case torch.Version == "":
-		return 0, skipped{fmt.Errorf("needs PyTorch, which %s lacks; --python selects a different interpreter", python)}
+		err = skipped{fmt.Errorf("needs PyTorch, which %s lacks; --python selects a different interpreter", python)}
 	case torch.GPUs == 0 && torch.CUDA == "":
-		return 0, skipped{fmt.Errorf("PyTorch %s was built without CUDA", torch.Version)}
+		err = skipped{fmt.Errorf("PyTorch %s was built without CUDA", torch.Version)}
+	case torch.GPUs == 0 && on.driver > 0:
+		err = skipped{fmt.Errorf("PyTorch %s sees no GPU; it needs a driver for CUDA %d, and this one is for CUDA %d", torch.Version, torch.cudaMajor(), on.driver)}
 	case torch.GPUs == 0:
-		return 0, skipped{fmt.Errorf("PyTorch %s sees no GPU; it needs a driver for CUDA %s", torch.Version, torch.CUDA)}
+		err = skipped{fmt.Errorf("PyTorch %s sees no GPU; it needs a driver for CUDA %s", torch.Version, torch.CUDA)}
+	case on.hasOldGPU() && torch.cudaMajor() >= 13:
+		err = fmt.Errorf("PyTorch %s was built for CUDA %s, which needs compute capability 7.5", torch.Version, torch.CUDA)
+	}
+	if err != nil {
+		c.report.addLimit(Limit{noPrograms, err.Error(), on.adviseOnTorch(python, torch)})
+		return 0, err
 	}
 	c.report.Machine = append(c.report.Machine, "PyTorch "+torch.Version)
 	return torch.GPUs, nil

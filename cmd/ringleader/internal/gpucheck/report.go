@@ -23,6 +23,7 @@ type Report struct {
 	Machine []string `json:"machine"` // its software and its GPUs, a line each
 	Small   bool     `json:"small"`
 	Checks  []Check  `json:"checks"`
+	Limits  []Limit  `json:"limits"`
 	Error   string   `json:"error,omitempty"`
 }
 
@@ -49,7 +50,10 @@ func newReport(o Options, gpus []cuda.Info) *Report {
 		}
 		machine = append(machine, line)
 	}
-	return &Report{Machine: machine, Small: o.Small, Checks: []Check{}}
+	if major, minor := cuda.DriverVersion(); major > 0 {
+		machine = append(machine, fmt.Sprintf("driver for CUDA %d.%d", major, minor))
+	}
+	return &Report{Machine: machine, Small: o.Small, Checks: []Check{}, Limits: []Limit{}}
 }
 
 func (r *Report) countChecks(verdict string) int {
@@ -57,12 +61,15 @@ func (r *Report) countChecks(verdict string) int {
 }
 
 // judgeChecks returns an error unless the report is evidence that the GPUs work.
-func (r *Report) judgeChecks() error {
+func (r *Report) judgeChecks(isStrict bool) error {
 	if failed := r.countChecks(verdictFail); failed > 0 {
 		return fmt.Errorf("%d of %d checks failed", failed, len(r.Checks))
 	}
 	if r.countChecks(verdictPass) == 0 {
 		return errors.New("no GPU was checked, because all checks were skipped")
+	}
+	if isStrict && len(r.Limits) > 0 {
+		return errors.New("--strict: something will not work or will be slow on this machine; the report ends with the remedies")
 	}
 	return nil
 }
@@ -80,5 +87,11 @@ func (r *Report) Markdown() string {
 		fmt.Fprintf(&text, "| %s | %s | %.0f | %s |\n", c.Name, c.Verdict, c.Seconds, inCell.Replace(c.Text))
 	}
 	fmt.Fprintf(&text, "\n%d passed, %d failed, %d skipped\n", r.countChecks(verdictPass), r.countChecks(verdictFail), r.countChecks(verdictSkip))
+	if len(r.Limits) > 0 {
+		text.WriteString("\nOn this machine:\n\n")
+	}
+	for _, l := range r.Limits {
+		fmt.Fprintf(&text, "* %s: %s.\n  Fix: %s\n", l.Effect, strings.ReplaceAll(l.Cause, "\n", "; "), l.Remedy)
+	}
 	return text.String()
 }

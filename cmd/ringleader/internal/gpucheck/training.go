@@ -45,7 +45,13 @@ func (c *checker) checkPromise(ctx context.Context, file jobFile) (string, error
 	if err != nil {
 		return "", err
 	}
-	for _, workers := range []int{1, file.workers} {
+	gangs := []int{1, file.workers}
+	kill := fmt.Sprintf("and through a kill with %d workers", file.workers)
+	if len(c.gpus) == 1 && c.gpus[0].IsExclusive {
+		gangs = gangs[:1]
+		kill = "which admits one process at a time, so no second worker was killed"
+	}
+	for _, workers := range gangs {
 		again, err := c.trainJob(ctx, cluster.Options{Job: spec, Workers: workers})
 		if err != nil {
 			return "", err
@@ -58,8 +64,12 @@ func (c *checker) checkPromise(ctx context.Context, file jobFile) (string, error
 	if hasFallen := late < early; !hasFallen {
 		return "", fmt.Errorf("the mean loss goes from %.4g to %.4g; expected it to fall", early, late)
 	}
-	found := fmt.Sprintf("state digest %s twice on one GPU, and through a kill with %d workers; loss %.4g to %.4g", first.StateDigest, file.workers, early, late)
-	return strings.Join(append([]string{found}, selectNotes(first, "cuBLASLt declined")...), "; "), nil
+	found := fmt.Sprintf("state digest %s twice on one GPU, %s; loss %.4g to %.4g", first.StateDigest, kill, early, late)
+	declined := selectNotes(first, "cuBLASLt declined")
+	if len(declined) > 0 {
+		c.report.addLimit(Limit{slowBuiltIn, "cuBLASLt has no algorithm for some matrix products", upgradeLibrary})
+	}
+	return strings.Join(append([]string{found}, declined...), "; "), nil
 }
 
 // trainJob trains on a cluster of this machine. Of several workers, it kills one halfway.

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <dlfcn.h>
 #include <unistd.h>
 #include <cuda_bf16.h>
 #include <map>
@@ -114,6 +115,19 @@ void multiply(const Product &p, void *d, float alpha, const void *pa, const void
       set_element(d, at, p.d.type, s);
     }
 }
+
+// name_kernel tells apart the products for which a real library would load different kernels.
+std::string name_kernel(const Product &p) {
+  std::string name = " ";
+  for (bool trait : {p.a.type == LT_R_16BF, p.d.type == LT_R_16BF, p.swap_a, p.swap_b, p.adds_bias, p.parts > 1, p.rows > 64}) name += trait ? '1' : '0';
+  return name;
+}
+
+bool fits_driver() {
+  if (!configuration().checks_versions || configuration().driver >= 13000) return true;
+  Dl_info self;
+  return dladdr(&handles, &self) && std::strstr(self.dli_fname, ".so.12");
+}
 } // namespace
 
 #define LT extern "C" __attribute__((visibility("default")))
@@ -131,7 +145,7 @@ LT const char *cublasLtGetStatusName(int status) {
 
 LT int cublasLtCreate(void **handle) {
   Call call;
-  if (call.refused) return NOT_INITIALIZED;
+  if (call.refused || !fits_driver()) return NOT_INITIALIZED;
   return handles++, *handle = new Handle, LT_SUCCESS;
 }
 LT int cublasLtDestroy(void *handle) {
@@ -206,7 +220,9 @@ LT int cublasLtMatmul(void *, void *desc, const void *alpha, const void *a, void
   for (int i = 0; i < 4; i++)
     if (reinterpret_cast<uintptr_t>(addresses[i]) % algorithm->data[1 + i]) return wrong("an address that is not aligned as was promised");
   if (p.adds_bias && (!p.bias || reinterpret_cast<uintptr_t>(p.bias) % algorithm->data[4])) return wrong("a bias that is missing, or not aligned like d");
-  if (fails(call.context, "a product")) return LT_EXECUTION_FAILED;
+  // Only the trial of a library uses the default stream. Tests count launches from the open device.
+  if (stream && fails(call.context, "a product")) return LT_EXECUTION_FAILED;
+  load_code(call.context, "product", name_kernel(p));
   time_product(static_cast<CUstream>(stream), 2.0 * static_cast<double>(p.rows * p.cols * p.inner));
   float x = *static_cast<const float *>(alpha), y = *static_cast<const float *>(beta);
   if (configuration().unstable && p.a.element() == 2) x *= 1 + static_cast<float>(getpid() % 32768) * 0x1p-23f;

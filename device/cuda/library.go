@@ -1,0 +1,142 @@
+//go:build cuda
+
+package cuda
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"gorgonia.org/cu"
+
+	"github.com/ringleader-dev/ringleader/device/cuda/blaslt"
+)
+
+// selectedLibrary is the file of SelectLibrary.
+var selectedLibrary string
+
+// SelectLibrary makes all GPUs of this process use one file of cuBLASLt, which is a path or a name
+// for the system's loader. With "", they search for one. Call it before Open and List.
+func SelectLibrary(file string) { selectedLibrary = file }
+
+// openProducts opens cuBLASLt, or records why that is not possible. The context must be current.
+func (d *gpu) openProducts(own bool) error {
+	d.products = "kernels of this program"
+	if own {
+		return nil
+	}
+	search, err := d.searchLibrary()
+	if err != nil {
+		return err
+	}
+	if d.library != nil {
+		return d.recordLibrary(search.passedOver)
+	}
+	d.noLibrary = errors.New(strings.Join(search.reasons, "; "))
+	switch {
+	case search.fallback != "":
+		return d.useFallback(search)
+	case selectedLibrary != "":
+		return fmt.Errorf("RINGLEADER_CUBLASLT is %q: %w; expected a cuBLASLt that fits the driver, such as libcublasLt.so.12 or its path", selectedLibrary, d.noLibrary)
+	}
+	d.products += fmt.Sprintf(", without cuBLASLt: %v; found no other in site-packages", d.noLibrary)
+	return nil
+}
+
+// librarySearch describes the files that were not taken.
+type librarySearch struct {
+	reasons       []string // for each of them
+	passedOver    []string // the reasons of those that exist
+	fallback      string   // the first one that has given a handle; empty: none
+	fallbackFault error
+}
+
+// searchLibrary sets d.library to the first cuBLASLt that passes its trial, if there is one.
+func (d *gpu) searchLibrary() (s librarySearch, err error) {
+	for file := range blaslt.ListFiles(selectedLibrary) {
+		library, fault := d.openLibrary(file)
+		if fault == nil {
+			if fault = d.tryLibrary(library); fault == nil {
+				d.library = library
+				return s, nil
+			}
+			_ = library.Close() // fault says more
+			if s.fallback == "" {
+				s.fallback = file
+				s.fallbackFault = fault
+			}
+		}
+		s.reasons = append(s.reasons, nameError(fault).Error())
+		if !errors.Is(fault, fs.ErrNotExist) {
+			s.passedOver = append(s.passedOver, nameError(fault).Error())
+		}
+		if err := d.repairContext(); err != nil {
+			return s, errors.Join(fault, err)
+		}
+	}
+	return s, nil
+}
+
+func (d *gpu) openLibrary(file string) (*blaslt.Library, error) {
+	use := d.beginUse(code{name: file})
+	defer d.endUse(use)
+	return blaslt.OpenFile(file)
+}
+
+// repairContext replaces the context if a library's kernel has broken it.
+func (d *gpu) repairContext() (err error) {
+	if cu.Synchronize() == nil {
+		return nil
+	}
+	_ = d.dev.ReleasePrimaryCtx() // may repeat the kernel's error
+	d.modules = nil
+	_ = d.dev.SetPrimaryCtxFlags(cu.SchedBlockingSync) // optional, as in Open
+	if d.ctx, err = d.dev.RetainPrimaryCtx(); err != nil {
+		return err
+	}
+	return d.withContext(d.loadKernels)
+}
+
+// useFallback takes a library although it has failed its trial. It may still compute a job's
+// products, and running jobs have it in their numerics class.
+func (d *gpu) useFallback(s librarySearch) (err error) {
+	const remedy = "run pip install --upgrade nvidia-cublas-cu12, or pass --own-products"
+	if d.library, err = d.openLibrary(s.fallback); err == nil {
+		err = d.recordLibrary(nil)
+	}
+	failed := "no cuBLASLt passes its trial: " + strings.Join(s.passedOver, "; ")
+	if err != nil {
+		return fmt.Errorf("%w; %s; %s", err, failed, remedy)
+	}
+	d.products += ", although " + failed
+	if !errors.Is(s.fallbackFault, errDeclined) { // declined products have a note of their own
+		d.advice = failed + "; " + remedy
+	}
+	return nil
+}
+
+// recordLibrary adds d.library to the numerics class and to the description for users.
+func (d *gpu) recordLibrary(passedOver []string) error {
+	multiprocessors, err := d.dev.Attribute(cu.MultiprocessorCount)
+	if err != nil {
+		return fmt.Errorf("count multiprocessors: %w", err)
+	}
+	algorithms, err := d.hashAlgorithms(d.library)
+	if err != nil {
+		return err
+	}
+	d.class += fmt.Sprintf("/cublaslt-%s/%dsm-%s", d.library.Version(), multiprocessors, algorithms)
+	d.products = fmt.Sprintf("cuBLASLt %s (%s)", d.library.Version(), d.library.File())
+	if len(passedOver) > 0 {
+		d.products += "; passed over: " + strings.Join(passedOver, "; ")
+	}
+	return nil
+}
+
+func (d *gpu) hashAlgorithms(library *blaslt.Library) (string, error) {
+	if d.noBFloat16 != nil {
+		return library.FingerprintFloat32()
+	}
+	return library.Fingerprint()
+}
