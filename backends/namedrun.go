@@ -58,6 +58,11 @@ func (r *Run) ListStored() (stored []checkpoints.Found, writers map[string][]int
 	return r.named.ListStored()
 }
 
+// FindBestOfOthers returns, by directory, the store's other runs whose best checkpoint it is.
+func (r *Run) FindBestOfOthers(ctx context.Context) map[string][]int {
+	return r.named.FindBestOfOthers(ctx)
+}
+
 // FindStep returns the directory of the run's checkpoint at a step.
 func (r *Run) FindStep(step ringleader.Step) (string, error) { return r.named.FindStep(step) }
 

@@ -117,6 +117,30 @@ func (w *world) Remove(name string) {
 	w.cluster.apply(&logpb.Command{Command: &logpb.Command_DeletionEnded{DeletionEnded: &logpb.DeletionEnded{JobIds: ids}}})
 }
 
+// Prune kills the command after one change to the store, then after two, and so on until it ends.
+func (w *world) Prune(keep int) {
+	defer w.store.Inject(nil)
+	for allowed := 1; ; allowed++ {
+		plan, err := runstore.PlanPruning(w.t.Context(), w.store, keep)
+		must(w.t, err)
+		changes := 0
+		w.store.Inject(func(op mem.Op) mem.Fault {
+			if op.Kind != "put" && op.Kind != "delete" {
+				return mem.Fault{}
+			}
+			changes++
+			if changes > allowed {
+				return mem.Fault{Err: io.ErrClosedPipe}
+			}
+			return mem.Fault{}
+		})
+		if err := plan.Delete(w.t.Context()); changes <= allowed {
+			must(w.t, err)
+			return
+		}
+	}
+}
+
 func (w *world) ListStored() (stored []string) {
 	files, err := w.store.List(w.t.Context(), "step-")
 	must(w.t, err)

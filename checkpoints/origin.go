@@ -18,6 +18,10 @@ const OriginName = "origin.json"
 // MaxOrigin is the largest size of an encoded Origin, in bytes.
 const MaxOrigin = 64 << 10
 
+// PrunedName is the file in the root of a store that lists the pruned runs which still have a
+// checkpoint.
+const PrunedName = "pruned.json"
+
 // FirstRun is the number of the first run in a store. Checkpoints without an Origin count as its.
 const FirstRun = 1
 

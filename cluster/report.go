@@ -12,7 +12,9 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -25,6 +27,8 @@ type Report struct {
 	Widened     int64  `json:"widened_steps,omitempty"`
 	StateDigest string `json:"state_digest"`
 	Checkpoint  string `json:"checkpoint"`
+	// the checkpoint that keep_best keeps first; nil if none has a score
+	Best *api.Checkpoint `json:"best,omitempty"`
 	// the lowest and the highest pass of the shards over a stream that has not ended, from 1 on
 	Passes      []int64      `json:"passes,omitempty"`
 	Generations []Generation `json:"generations"`
@@ -109,6 +113,7 @@ func (r *run) summarizeJob() {
 				RingTransport: g.RingTransport,
 			})
 	}
+	report.Best = api.DescribeJob(r.job).Best
 	report.Seconds = roundTo(time.Since(r.submitted).Seconds(), 1e3)
 	report.UsersPerS = roundTo(usersPerSecond(report.Trace), 10)
 	if n := len(r.job.Checkpoints); n > 0 {
@@ -156,6 +161,11 @@ func (r *Report) Print(w io.Writer) error {
 		if d := history.OfEvent(e.Detail, e.Text); d.Kind == history.KindEvaluation && d.Step == int64(r.Steps) {
 			fmt.Fprintf(w, "evaluation    %s\n", d.Result)
 			break
+		}
+	}
+	if r.job != nil {
+		if best := api.DescribeJob(r.job).FormatBest(); best != "" {
+			fmt.Fprintf(w, "best          %s\n", printable.Escape(best))
 		}
 	}
 	fmt.Fprintf(w, "state digest  %s\ncheckpoint    %s\n", r.StateDigest, r.Checkpoint)

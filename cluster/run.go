@@ -99,6 +99,11 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		}
 	}
 	p.Show.Done()
+	if runs.HasTraceback(r.job) {
+		for _, line := range runs.ReadTraceback(ctx, p.Opener, p.Job.How.Store, r.job) {
+			p.Show.Note(line)
+		}
+	}
 	return r.report, err
 }
 
@@ -300,7 +305,9 @@ func (r *run) handleMessage(ctx context.Context, m Message) error {
 // showJob shows the new events and the state of the job.
 func (r *run) showJob() {
 	for _, e := range r.events.SelectNew(r.job.Events) {
-		r.showEvent(e)
+		if !progress.RepeatsError(r.job, e) {
+			r.showEvent(e)
+		}
 	}
 	s := progress.DescribeJob(r.job)
 	s.Steps, s.ExampleNoun = cmp.Or(r.plan.Job.LastStep(), s.Steps), r.plan.Job.What.ExampleNoun()

@@ -43,21 +43,9 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		if state.Ended(j) {
-			return nil, status.Errorf(codes.FailedPrecondition, "it is %s", state.StateName(j.State))
-		}
-		change, err := changeHow(j, req.Assignments)
+		change, warning, err := s.c.planChange(ctx, j, req.Assignments)
 		if err != nil {
-			return nil, status.Error(codes.InvalidArgument,
-				strings.NewReplacer("\n", "; ", "--set ", "").Replace(err.Error()))
-		}
-		if change.Demand.Queue != j.Demand.Queue {
-			if err := checkQueue(ctx, change.Demand.Queue); err != nil {
-				return nil, err
-			}
-			if err := s.c.checkSecrets(j.Owner, change.Demand); err != nil {
-				return nil, err
-			}
+			return nil, err
 		}
 		if d := change.Demand; d.Admission != nil && (d.Queue != j.Demand.Queue || d.Priority != j.Demand.Priority) {
 			d.Admission.Round = schedule.ChooseRound(s.c.fsm.View(), j.Owner, d)
@@ -72,8 +60,45 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 		}
 		l.endBackoff(ctx, j.Id)
 		l.requestSchedule()
-		return &rpcpb.ChangeJobResponse{Job: l.describeJob(r.Job)}, nil
+		answer := l.describeJob(r.Job)
+		answer.Warning = warning
+		// Naming the present queue repeats a move whose claim was not written.
+		if slices.ContainsFunc(req.Assignments, func(a string) bool { return strings.HasPrefix(a, queueAssignment) }) {
+			unshared, err := s.c.moveClaim(ctx, r.Job, j.Demand.Queue)
+			if err != nil {
+				unshared = "the job has moved, but its store is shared as before; repeat the command: " + err.Error()
+			}
+			answer.Warning = strings.Trim(warning+"; "+unshared, "; ")
+		}
+		return &rpcpb.ChangeJobResponse{Job: answer}, nil
 	}
+}
+
+// planChange returns the command for a change that the caller may make.
+func (c *Coordinator) planChange(ctx context.Context, j *logpb.Job, assignments []string) (_ *logpb.JobChanged, warning string, _ error) {
+	if state.Ended(j) {
+		change, err := c.moveEndedJob(ctx, j, assignments)
+		return change, "", err
+	}
+	change, err := changeHow(j, assignments)
+	if err != nil {
+		return nil, "", refuseChange(err)
+	}
+	if change.Demand.Queue == j.Demand.Queue {
+		return change, "", nil
+	}
+	if err := checkQueue(ctx, change.Demand.Queue); err != nil {
+		return nil, "", err
+	}
+	err = c.checkSecrets(j.Owner, change.Demand)
+	if err != nil && identity.CallerOf(ctx).Role == identity.Admin {
+		return change, "the job cannot start a gang for now: " + status.Convert(err).Message(), nil
+	}
+	return change, "", err
+}
+
+func refuseChange(err error) error {
+	return status.Error(codes.InvalidArgument, strings.NewReplacer("\n", "; ", "--set ", "").Replace(err.Error()))
 }
 
 // changeHow returns the command that assigns new values to live fields of a job.

@@ -180,6 +180,7 @@ func (c *Coordinator) serveGRPC(who *identity.Identity) {
 	rpcpb.RegisterCoordinatorServiceServer(c.grpc, &service{c: c})
 	rpcpb.RegisterDrainServiceServer(c.grpc, &drainService{service: service{c: c}})
 	rpcpb.RegisterQuorumServiceServer(c.grpc, &quorumService{c: c})
+	rpcpb.RegisterPruneServiceServer(c.grpc, &pruneService{jobs: &service{c: c}})
 	rpcpb.RegisterDemandServiceServer(c.grpc, &demandService{service: service{c: c}})
 	rpcpb.RegisterAdmissionServiceServer(c.grpc, &admissionService{jobs: &service{c: c}})
 	rpcpb.RegisterStoreServiceServer(c.grpc, &storeService{jobs: &service{c: c}})

@@ -95,6 +95,10 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())
 	reason := p.explainState(j)
 	i.Reason, i.ReasonDetail = reason.Text, describeDetail(reason.Detail)
+	if j.Pruned {
+		i.Pruned = true
+		i.Reason += "; it was pruned, so its checkpoints are gone, unless another run shares them"
+	}
 	if g := state.Current(j); g != nil {
 		i.Generations = append(i.Generations, describeGeneration(g))
 	}

@@ -125,6 +125,8 @@ func (s *storeContent) judgeFile(f checkpoints.Info) string {
 		return d.Unlisted && isFromItsTime(f, d) && (!isManifest(f) || d.Step < 0 || stepOf(f) <= d.Step)
 	}
 	switch other := s.findOtherWriter(f); {
+	case f.Name == checkpoints.PrunedName: // no job writes it, and no checkpoint needs it
+		return ""
 	case !isOwnName(f.Name):
 		return foreign
 	case other != "":

@@ -34,7 +34,7 @@ const (
 	// A cluster with two workers, and a submitter's token for commands and for curl.
 	haveCluster = `(umask 077; ringleader token new > cluster.key)
 export RINGLEADER_COORDINATORS=127.0.0.1:7600 RINGLEADER_TOKEN_FILE=$PWD/cluster.key URL=http://127.0.0.1:7680
-ringleader coordinator --bind 127.0.0.1:7600 --http 127.0.0.1:7680 --data-dir c --stores "$PWD/jobs" 2> c.log &
+ringleader coordinator --bind 127.0.0.1:7600 --http 127.0.0.1:7680 --data-dir c --stores "${STORES:-$PWD/jobs}" 2> c.log &
 for w in w1 w2; do ringleader worker --id $w --dir $w --allow-programs 2> $w.log & done
 ringleader worker list
 (umask 077; ringleader token issue --role submitter --name ada > ada.token)
@@ -122,6 +122,9 @@ func TestManual(t *testing.T) {
 	slowtest.Mark(t)
 	for _, page := range manualPages {
 		t.Run(filepath.Base(page.path), page.run)
+	}
+	for _, page := range recipes {
+		t.Run(filepath.Base(page.path), page.runOnEachStore)
 	}
 }
 

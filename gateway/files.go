@@ -19,6 +19,9 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/outputs"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/runstore"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
 )
@@ -43,9 +46,10 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 	if ignored := findIgnored(r.Pattern, r.URL.RawQuery); len(ignored) > 0 {
 		return ignored[0] // who downloads a file sees no warning, and would get another step
 	}
+	wantsBest := q.Get("step") == "best"
 	step, err := readNumber(q, "step", -1, 0, math.MaxInt)
-	if err != nil {
-		return err
+	if err != nil && !wantsBest {
+		return refuseValue("step", q.Get("step"), fmt.Sprintf("0 to %d, or best", math.MaxInt))
 	}
 	j, err := s.Get(ctx, r.PathValue("id"))
 	if err != nil {
@@ -57,12 +61,15 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 	}
 	defer store.Close()
 	dir, err := chooseCheckpoint(j, int64(step))
+	if wantsBest {
+		dir, err = chooseBest(w, j)
+	}
 	if err != nil {
 		return err
 	}
 	model, err := checkpoints.OpenModelFile(ctx, store, dir)
 	if errors.Is(err, checkpoints.ErrNotExist) && checkpoints.IsDamage(err) {
-		return refuse(http.StatusNotFound, "%v", err)
+		return refuse(http.StatusNotFound, "%v", runstore.ExplainMissing(ctx, store, dir, err))
 	} else if err != nil {
 		return err
 	}
@@ -81,6 +88,18 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 	}
 	abortAnswer(err)
 	return nil
+}
+
+// chooseBest returns the directory of a job's best checkpoint, as JOB/step-best does.
+func chooseBest(w http.ResponseWriter, j *rpcpb.JobInfo) (string, error) {
+	dir, err := runname.CheckBest(j.Id, j.Spec, j.Best.GetDirectory())
+	if err != nil {
+		return "", refuse(http.StatusNotFound, "%v", err)
+	}
+	if described := api.DescribeJob(j); described.LacksBest() {
+		w.Header().Add(warningHeader, printable.Escape(described.FormatBest()))
+	}
+	return dir, nil
 }
 
 // chooseCheckpoint returns the directory of a job's checkpoint at a step, or of its newest one if

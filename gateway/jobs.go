@@ -43,6 +43,7 @@ type submission struct {
 	// The parts that only a form has.
 	file    []byte // the job file, in the place of Job
 	set     []string
+	program []byte
 	project []byte
 
 	key     string          // Idempotency-Key
@@ -123,6 +124,11 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.Subm
 		}
 		if !place.IsAbsolute(named) {
 			return nil, refuseValue(field, named, sharedPlaces)
+		}
+	}
+	if b.program != nil {
+		if err := b.attachProgram(&spec.What.Program); err != nil {
+			return nil, err
 		}
 	}
 	if b.project != nil {

@@ -8,6 +8,7 @@ import (
 	"mime"
 	"net/http"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/uploads"
@@ -17,7 +18,7 @@ import (
 const (
 	maxUploads  = 2 // complete ones at a time: each is in memory
 	uploadLimit = 30 * time.Minute
-	formParts   = "job, project, set, resume, fork, from_scratch"
+	formParts   = "job, program, project, set, resume, fork, from_scratch"
 )
 
 // isUpload tells whether a request submits a job as a form, which may have a project.
@@ -96,6 +97,8 @@ func (b *submission) takePart(name string, content []byte) error {
 	switch text := string(content); name {
 	case "job":
 		b.file = content
+	case "program":
+		b.program = content
 	case "project":
 		b.project = content
 	case "set":
@@ -116,11 +119,25 @@ func (b *submission) takePart(name string, content []byte) error {
 	return nil
 }
 
+// attachProgram makes the part "program" the text of a job's program.
+func (b *submission) attachProgram(program *job.Program) error {
+	switch {
+	case program.File == "":
+		return refuseValue("what.program.file", "", "the name of the uploaded program, such as train.py")
+	case b.project != nil || program.HasProject() || program.Source != "":
+		return refuse(http.StatusBadRequest, `the part "program" is for a single file; expected neither a project nor what.program.source beside it`)
+	case !utf8.Valid(b.program) || len(b.program) == 0:
+		return refuse(http.StatusBadRequest, `the part "program" is empty or is not UTF-8; expected the text of %.200q`, program.File)
+	}
+	program.Source = string(b.program)
+	return nil
+}
+
 // sendProject stores the files of an upload that belong to a program, and makes the program refer
 // to them.
 func sendProject(ctx context.Context, s *session, upload []byte, program *job.Program) error {
 	if program.Project == "" {
-		return refuseValue("what.program.project", "", `with the part "project": the project's folder in the archive, such as .`)
+		return refuseValue("what.program.project", "", `the project's folder in the archive, such as "."; for a single file, send the part "program" instead`)
 	}
 	files, err := project.Select(bytes.NewReader(upload), *program)
 	if err != nil {

@@ -37,6 +37,8 @@ type RunCheckpoint struct {
 	Metric string   `json:"metric,omitempty"`
 	Value  *float64 `json:"value,omitempty"`
 	Best   bool     `json:"best,omitempty"`
+	// BestOf has the numbers of the other runs whose best checkpoint it is.
+	BestOf []int `json:"best_of,omitempty"`
 }
 
 // ListCheckpoints reads the manifests in the store of a run, newest step first. The checkpoints of
@@ -82,6 +84,9 @@ func ListRunCheckpoints(ctx context.Context, opener backends.Opener, runURL stri
 		if !math.IsInf(r.Value, 0) && !math.IsNaN(r.Value) { // JSON has no such numbers
 			c.Value = &r.Value
 		}
+	}
+	for dir, numbers := range run.FindBestOfOthers(ctx) {
+		byDirectory[dir].BestOf = numbers
 	}
 	return list, nil
 }

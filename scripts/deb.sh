@@ -19,7 +19,7 @@ trap 'rm -rf "$work"' EXIT
 root=$work/root
 install -D -m 755 "$program" "$root/usr/bin/ringleader"
 strip --strip-unneeded "$root/usr/bin/ringleader"
-install -D -m 644 deploy/systemd/*.service -t "$root/usr/lib/systemd/system"
+install -D -m 644 deploy/systemd/*.service deploy/systemd/*.timer -t "$root/usr/lib/systemd/system"
 install -D -m 644 deploy/systemd/ringleader.sysusers.conf "$root/usr/lib/sysusers.d/ringleader.conf"
 install -D -m 644 LICENSE "$root/usr/share/doc/ringleader/copyright"
 install -D -m 644 THIRD_PARTY_NOTICES.md deploy/README.md -t "$root/usr/share/doc/ringleader"
@@ -85,7 +85,7 @@ SH
 install -m 755 /dev/stdin "$root/DEBIAN/prerm" <<'SH'
 #!/bin/sh
 set -e
-if [ "$1" = remove ] && [ -d /run/systemd/system ]; then systemctl stop 'ringleader-worker@*.service' ringleader-coordinator.service; fi
+if [ "$1" = remove ] && [ -d /run/systemd/system ]; then systemctl stop 'ringleader-worker@*.service' ringleader-coordinator.service ringleader-backup.timer; fi
 SH
 install -m 755 /dev/stdin "$root/DEBIAN/postrm" <<'SH'
 #!/bin/sh

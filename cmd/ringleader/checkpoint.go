@@ -21,10 +21,10 @@ import (
 )
 
 func newCheckpoint() *cobra.Command {
-	return newGroup("checkpoint", "List, check, export and import checkpoints", aboutRuns,
+	return newGroup("checkpoint", "List, check, export, import and prune checkpoints", aboutRuns,
 		"  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint verify s3://bucket/run",
 		checkpointList(), checkpointChooseTerms(), checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(),
-		checkpointImport())
+		checkpointImport(), checkpointPrune())
 }
 
 func checkpointList() *cobra.Command {
@@ -32,8 +32,8 @@ func checkpointList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list RUN", Short: "List the checkpoints of a run",
 		Long: `
-A store can hold several runs. The checkpoints of the named run come first, with the
-value of its metric. The column RUN shows which runs have written each checkpoint.`,
+A store can hold several runs. The checkpoints of the named run come first. The column
+RUN shows which runs have written each checkpoint, and METRIC marks the best one of each run.`,
 		Example: "  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint list s3://bucket/run --json",
 	}
 	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
@@ -72,12 +72,17 @@ func formatRuns(numbers []int) string {
 }
 
 func formatScore(c runs.RunCheckpoint) string {
-	if c.Value == nil {
+	if c.Value == nil && len(c.BestOf) == 0 {
 		return "-"
+	}
+	if c.Value == nil {
+		return "(best of run " + formatRuns(c.BestOf) + ")"
 	}
 	text := fmt.Sprintf("%s %.6g", printable.Escape(c.Metric), *c.Value)
 	if c.Best {
 		text += " (best)"
+	} else if len(c.BestOf) > 0 {
+		text += " (best of run " + formatRuns(c.BestOf) + ")"
 	}
 	return text
 }
@@ -272,6 +277,9 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			var n int
 			n, err = runs.ExportStateDict(cmd.Context(), opener, c, out, cmd.ErrOrStderr())
 			written = fmt.Sprintf("%s: %d tensors", out, n)
+			if err == nil {
+				noteSafetensors(out)
+			}
 		}
 		if err == nil {
 			err = printValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s of step %d, from %s\n", written, c.State.Step, c.URL)

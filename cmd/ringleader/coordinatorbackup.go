@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/coordinator"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/coordinator/state"
-	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
@@ -26,6 +25,9 @@ The file contains what the coordinators store: jobs, workers and the list of
 checkpoints. "ringleader coordinator restore" makes a new cluster from it. If the
 command fails, an existing file stays as it is.
 
+FILE is a path or s3://BUCKET/NAME. If it ends with a slash, the command adds a dated
+name, and prints it. A backup has every job's settings, but not the cluster key.
+
 If no majority of the coordinators can run, --data-dir reads the directory of a
 stopped one, and changes nothing there. The command prints the term and the number
 of the last entry. Of several directories, use the one with the highest term, and
@@ -33,10 +35,12 @@ among those the one with the highest entry.
 
 If entries of the directory are damaged, the command fails and says how many.
 With --salvage, it saves all the others.`,
-		Example: "  ringleader coordinator backup cluster.backup\n  ringleader coordinator backup cluster.backup --data-dir /var/lib/ringleader",
+		Example: "  ringleader coordinator backup cluster.backup\n  ringleader coordinator backup s3://backups/ringleader/\n" +
+			"  ringleader coordinator backup cluster.backup --data-dir /var/lib/ringleader",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			file := nameBackup(args[0], time.Now())
 			if dir != "" {
-				return exitcode.With(exitcode.Input, backUpDirectory(cmd, dir, args[0], salvage))
+				return backUpDirectory(cmd, dir, file, salvage)
 			}
 			if salvage {
 				return exitcode.With(exitcode.Usage, errors.New("--salvage needs --data-dir: a running cluster has no damaged entries"))
@@ -46,7 +50,15 @@ With --salvage, it saves all the others.`,
 				if err != nil {
 					return exitcode.WithStatus(err)
 				}
-				return exitcode.With(exitcode.Input, writeBackup(args[0], copied))
+				if err := writeBackup(cmd.Context(), file, copied); err != nil {
+					return err
+				}
+				info, _ := cl.Cluster(cmd.Context()) // the backup is written in any case
+				warnIfBelowStores(file, info.GetStores())
+				if file != args[0] {
+					_, err = fmt.Fprintln(cmd.OutOrStdout(), file)
+				}
+				return err
 			})
 		},
 	}
@@ -59,15 +71,16 @@ With --salvage, it saves all the others.`,
 // backUpDirectory writes the backup of a stopped coordinator, and reports what it lacks.
 func backUpDirectory(cmd *cobra.Command, dir, file string, salvage bool) error {
 	if coordinator.IsOwnFile(dir, file) {
-		return fmt.Errorf("FILE %s is a part of the directory %s; expected a path outside of it", file, dir)
+		return exitcode.With(exitcode.Input, fmt.Errorf("FILE %s is a part of the directory %s; expected a path outside of it", file, dir))
 	}
 	var copied bytes.Buffer
 	r, err := coordinator.RescueDir(dir, &copied, salvage)
 	if errors.Is(err, coordinator.ErrEntriesLost) {
 		err = fmt.Errorf("%w. Use the directory of a different coordinator, or pass --salvage to save the rest", err)
 	}
+	err = exitcode.With(exitcode.Input, err)
 	if err == nil {
-		err = writeBackup(file, copied.Bytes())
+		err = writeBackup(cmd.Context(), file, copied.Bytes())
 	}
 	if err != nil {
 		return fmt.Errorf("back up %s: %w", dir, err)
@@ -83,12 +96,4 @@ func backUpDirectory(cmd *cobra.Command, dir, file string, salvage bool) error {
 	fmt.Fprintf(notes, "The log of %s ends in term %d.\n", printable.Escape(dir), r.Term)
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: up to entry %d\n", file, r.Index)
 	return err
-}
-
-// writeBackup replaces a file, unless the new content could not be restored.
-func writeBackup(file string, content []byte) error {
-	if _, err := state.ReadSnapshot(bytes.NewReader(content)); err != nil {
-		return fmt.Errorf("verify the backup: %w", err)
-	}
-	return atomicfile.WriteFile(file, content, 0o600)
 }

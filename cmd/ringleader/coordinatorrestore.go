@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +21,8 @@ func coordinatorRestore() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Restore a backup into the data directory of a new coordinator",
 		Long: `
+FILE is a path or s3://BUCKET/NAME.
+
 Stop all coordinators of the old cluster first. Then start a coordinator on the
 new directory, and more of them on empty directories with --join. Workers reconnect
 automatically, and jobs continue. A coordinator that returns with its old
@@ -31,9 +32,9 @@ A restore undoes everything since the backup, including token revocations. The c
 tells you what to repeat.`,
 		Example: "  ringleader coordinator restore cluster.backup --data-dir /var/lib/ringleader-new",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			backup, err := os.ReadFile(args[0])
+			backup, err := readBackup(cmd.Context(), args[0])
 			if err != nil {
-				return exitcode.With(exitcode.Input, err)
+				return err
 			}
 			restored, err := state.ReadSnapshot(bytes.NewReader(backup))
 			if err != nil {

@@ -88,6 +88,7 @@ out of all later sources.`,
 	f.StringVar(&o.RestoreItems, "restore-items", "", "FILE: ids of retired items that may be recommended again")
 	f.StringVar(&o.EraseUsers, "erase-users", "", "FILE: ids of users whose rows are removed, now and from later sources")
 	f.StringVar(&o.DailyLogs, "daily-logs", "", "DIR: add the logs in this folder that DATA lacks; their names begin with a date, as in 2025-04-21.csv")
+	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs (default: where DATA ends)")
 	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs (required with it)")
 	addCacheFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)

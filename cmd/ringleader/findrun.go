@@ -136,7 +136,7 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 		return run, exitcode.With(exitcode.Input, err)
 	}
 	if j := api.DescribeJob(run.job); parsed.Kind == runname.ByScore && j.LacksBest() {
-		printNotes(stderr, []string{printable.Escape(formatBest(j))})
+		printNotes(stderr, []string{printable.Escape(j.FormatBest())})
 	}
 	run.url = backends.JoinURL(run.url, dir)
 	return run, nil
@@ -178,9 +178,16 @@ func (c *connection) findPlace(ctx context.Context, name string) (foundRun, erro
 		return run, err
 	}
 	warnOfNamesake(c.dialed, j, name)
+	warnIfPruned(j)
 	run, err = c.reachStore(ctx, j)
 	run.url += dir
 	return run, err
+}
+
+func warnIfPruned(j *rpcpb.JobInfo) {
+	if j.GetPruned() {
+		fmt.Fprintf(stderr, "ringleader: warning: job %s: %s\n", j.Id, printable.Escape(j.Reason))
+	}
 }
 
 // findExistingRun is findRun for a command that reads the run on this machine.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -97,13 +98,23 @@ func jobSet() *cobra.Command {
 		Long: `
 The fields are how.queue, how.where, how.priority, how.preempt, how.time_limit,
 how.workers.min, how.workers.max, how.max_restarts, and how.checkpoint.keep, keep_every
-and keep_best.`,
+and keep_best.
+
+A job that moves into a shared queue is shared. For that, an administrator can also change
+how.queue of a job that has ended.`,
 		Example: "  ringleader job set job-abcdefghij how.priority=5\n  ringleader job set nightly how.workers.max=4 how.where.rack=a7 how.time_limit=none",
 	}, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := cl.Change(ctx, args[0], args[1:]...)
 		if err == nil {
 			warnOfNamesake(cl, j, args[0])
-			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s\n", j.Id, j.Events[len(j.Events)-1].Text)
+			if j.Warning != "" {
+				fmt.Fprintln(stderr, "ringleader: warning:", printable.Escape(j.Warning))
+			}
+			result := "changed" // an archived job has no history
+			if n := len(j.Events); n > 0 {
+				result = j.Events[n-1].Text
+			}
+			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s\n", j.Id, result)
 		}
 		return err
 	})

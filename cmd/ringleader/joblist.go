@@ -138,26 +138,6 @@ func formatStep(j api.Job, separator string) string {
 	return fmt.Sprint(j.Step, separator, j.Steps)
 }
 
-// formatBest describes the job's best evaluation. It returns nothing if the job names no metric.
-func formatBest(j api.Job) string {
-	if j.Metric == nil || j.Best == nil && !j.LacksBest() {
-		return ""
-	}
-	direction := "highest"
-	if j.Metric.Lowest {
-		direction = "lowest"
-	}
-	if !j.LacksBest() {
-		return fmt.Sprintf("%s %s %.4g at step %d", direction, j.Metric.Name, *j.Best.Value, j.Best.Step)
-	}
-	e := j.BestEvaluation
-	text := fmt.Sprintf("%s %s %.4g at step %d, which has no checkpoint", direction, j.Metric.Name, *e.Value, e.Step)
-	if j.Best != nil {
-		text += fmt.Sprintf("; the best checkpoint has %.4g at step %d", *j.Best.Value, j.Best.Step)
-	}
-	return text
-}
-
 func jobShow() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -215,7 +195,7 @@ func printJob(w io.Writer, j api.Job) error {
 			fmt.Fprintf(t, "ring transport\t%s\n", g.RingTransport)
 		}
 	}
-	if best := formatBest(j); best != "" {
+	if best := j.FormatBest(); best != "" {
 		fmt.Fprintf(t, "best\t%s\n", best)
 	}
 	for _, c := range j.Checkpoints {

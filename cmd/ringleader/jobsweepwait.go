@@ -126,7 +126,7 @@ func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*cluster.SweepJob
 		outcome := ""
 		if d.State == "succeeded" && d.Progress != nil {
 			outcome = fmt.Sprintf(", loss %.4g", d.Progress.Loss)
-			if best := formatBest(d); best != "" {
+			if best := d.FormatBest(); best != "" {
 				outcome += ", " + best
 			}
 			if d.ReasonDetail.Cause != "" {

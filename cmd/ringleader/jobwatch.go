@@ -15,9 +15,11 @@ import (
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/divergence"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/runs"
 )
 
 // waitFlags are the flags of commands that wait for the end of a job.
@@ -77,6 +79,10 @@ func (w *waitFlags) waitForJob(cmd *cobra.Command, cl *client.Client, id string)
 	}
 	last, err := follow(ctx, cmd, cl, id)
 	if err == nil {
+		if !w.asJSON {
+			printEnd(ctx, cmd.ErrOrStderr(), cl, last)
+		}
+		warnIfPruned(last)
 		return judgeJob(last, id)
 	}
 	fate := "continues"
@@ -103,6 +109,28 @@ func (w *waitFlags) waitForJob(cmd *cobra.Command, cl *client.Client, id string)
 	return exitcode.WithStatus(err)
 }
 
+// endLimit bounds the search for a traceback, which only adds to the job's error.
+const endLimit = 5 * time.Second
+
+// printEnd names the best step of a job that has succeeded, or prints the traceback of its failure.
+func printEnd(ctx context.Context, w io.Writer, cl *client.Client, j *rpcpb.JobInfo) {
+	if best := api.DescribeJob(j).FormatBest(); best != "" && j.State == rpcpb.JobState_JOB_STATE_SUCCEEDED {
+		fmt.Fprintln(w, "best:", printable.Escape(best))
+	}
+	if !runs.HasTraceback(j) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, endLimit)
+	defer cancel()
+	run, err := (&connection{dialed: cl}).reachStore(ctx, j)
+	if err != nil {
+		return // the caller may not read the logs
+	}
+	for _, line := range runs.ReadTraceback(ctx, run.opener, run.url, j) {
+		fmt.Fprintln(w, printable.Escape(line))
+	}
+}
+
 // judgeJob returns an error unless the job has succeeded.
 func judgeJob(j *rpcpb.JobInfo, id string) error {
 	switch j.GetState() {
@@ -124,7 +152,9 @@ func followProgress(
 	err = cl.Watch(ctx, id, func(j *rpcpb.JobInfo) error {
 		last = j
 		for _, e := range seen.SelectNew(j.Events) {
-			show.Note(e.Text)
+			if !progress.RepeatsError(j, e) {
+				show.Note(e.Text)
+			}
 		}
 		s := progress.DescribeJob(j)
 		s.Step, s.Loss = ringleader.Step(api.CurrentStep(j)), j.GetProgress().GetLoss()

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // legacyTorchMagic is the pickled number with which torch.save began its files before PyTorch 1.6.
@@ -44,4 +45,11 @@ func refuseTorchFile(file string) error {
 		"safetensors.torch.save_file({k: v.contiguous().clone() for k, v in state.items()}, \"model.safetensors\")`; "+
 		"if the file has more than the model, take its entry, such as state[\"model\"] or state[\"state_dict\"]; "+
 		"to keep the optimizer's state too, see docs/guides/trainer/migrating.md", file, file))
+}
+
+// noteSafetensors names the format of an exported file, unless its name does.
+func noteSafetensors(file string) {
+	if !strings.HasSuffix(file, ".safetensors") {
+		printNotes(stderr, []string{printable.Escape(file) + " has the safetensors format; read it with safetensors.torch.load_file, not torch.load"})
+	}
 }

@@ -49,3 +49,8 @@ func (c *Client) Usage(ctx context.Context, from, until string) (all []*rpcpb.Us
 		}
 	}
 }
+
+// ClearPruning asks which of a store's checkpoints the cluster's jobs still need.
+func (c *Client) ClearPruning(ctx context.Context, req *rpcpb.ClearPruningRequest) (*rpcpb.ClearPruningResponse, error) {
+	return callNewer(ctx, c, "ask the cluster", rpcpb.NewPruneServiceClient, rpcpb.PruneServiceClient.ClearPruning, req)
+}

@@ -132,6 +132,11 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		return Result{}, nil
 	case *logpb.Command_StoreSearched:
 		return s.editJob(c.StoreSearched.JobId, func(j *logpb.Job, _ *Result) error { return addFindings(j, at, c.StoreSearched) })
+	case *logpb.Command_JobPruned:
+		return s.editJob(c.JobPruned.JobId, func(j *logpb.Job, _ *Result) error {
+			j.Pruned = true
+			return nil
+		})
 	case *logpb.Command_JobForgotten:
 		s.recordForgotten(c.JobForgotten)
 		return Result{}, nil

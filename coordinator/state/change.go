@@ -22,6 +22,8 @@ func CurrentSpec(j *logpb.Job) []byte {
 func (s *State) changeJob(j *logpb.Job, at stamp, c *logpb.JobChanged) error {
 	d := c.GetDemand()
 	switch {
+	case c.HasEnded:
+		return s.moveEndedJob(j, at, c)
 	case Ended(j):
 		return fmt.Errorf("change: %w: it is %s", ErrState, describeState(j))
 	case c.Changes != j.Changes:
@@ -38,5 +40,25 @@ func (s *State) changeJob(j *logpb.Job, at stamp, c *logpb.JobChanged) error {
 	}
 	j.ChangedSpec, j.Demand, j.Changes = c.Spec, proto.CloneOf(d), j.Changes+1
 	addEvent(j, at, history.Changed(c.Person, c.Text))
+	return nil
+}
+
+// moveEndedJob changes the queue of an ended job, which decides who may read it.
+func (s *State) moveEndedJob(j *logpb.Job, at stamp, c *logpb.JobChanged) error {
+	queue := c.Demand.GetQueue()
+	switch {
+	case !Ended(j) || c.Changes != j.Changes:
+		return fmt.Errorf("change: %w: another change came first", ErrStale)
+	case j.Deleting:
+		return fmt.Errorf("change: %w: it is being deleted", ErrState)
+	case !s.view.hasQueue(queue):
+		return fmt.Errorf("change: %w", s.view.missingQueue(queue))
+	}
+	j.Demand.Queue = queue
+	j.Changes++
+	if !IsArchived(j) {
+		j.ChangedSpec = c.Spec
+		addEvent(j, at, history.Changed(c.Person, c.Text))
+	}
 	return nil
 }

@@ -45,6 +45,7 @@ func (s *State) commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.Che
 		j.Checkpoints = slices.Insert(j.Checkpoints, i, cp)
 	}
 	j.Restored = false
+	j.Pruned = false
 	j.SearchAfter = c.SearchAfter
 	if !isRepeated {
 		addEvent(j, at, history.Checkpoint(cp.Step, cp.Directory))

@@ -32,6 +32,9 @@ type AddOptions struct {
 	// DailyLogs is a local folder of logs whose names begin with a date. Those up to the date Until
 	// that the data set lacks are added. For a query they are the first source, all together.
 	DailyLogs, Until string
+	// FirstDay is the date of the first daily log to add. Empty: the data set's record tells, or
+	// else its actions do.
+	FirstDay string
 }
 
 // Add writes a new data set with all of an old one, and the actions of further logs. Items, action
@@ -176,7 +179,7 @@ func (a *addition) chooseCut(g *growth, firstMS, lastMS int64) (cutMS int64, err
 func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error {
 	o := &a.Options
 	if a.DailyLogs != "" {
-		logs, err := a.chooseDailyLogs(g)
+		logs, err := a.chooseDailyLogs(ctx, g)
 		if err != nil {
 			return fmt.Errorf("daily-logs: %w", err)
 		}

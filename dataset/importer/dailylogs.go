@@ -1,6 +1,8 @@
 package importer
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +18,9 @@ type addedLogs struct {
 }
 
 func (o *AddOptions) checkDailyLogs() error {
+	if _, err := time.Parse(time.DateOnly, o.FirstDay); o.FirstDay != "" && (err != nil || o.FirstDay > o.Until) {
+		return fmt.Errorf("first-day %q: expected a date such as 2025-04-21, with the option daily-logs, and not after until", o.FirstDay)
+	}
 	switch _, isDay := findDay(o.Until); {
 	case o.DailyLogs == "" && o.Until == "":
 		return nil
@@ -34,17 +39,34 @@ func findDay(name string) (day string, found bool) {
 	return day, err == nil
 }
 
+// beginRecord sets the first day of the data set's record of logs. If the actions have to tell that
+// day, it also returns on which days there are any.
+func (a *addition) beginRecord(ctx context.Context, g *growth) (activity, error) {
+	isNew := g.logs == nil || g.logs.Sizes == nil
+	if isNew {
+		g.logs = &addedLogs{Sizes: map[string]int64{}}
+	}
+	if a.FirstDay != "" || !isNew {
+		g.logs.From = cmp.Or(a.FirstDay, g.logs.From)
+		return nil, nil
+	}
+	last, imported, err := g.findLastDay(ctx)
+	g.logs.From = formatDayNumber(last)
+	g.say("first day", "%s, on which the data set ends; --first-day sets a different one", g.logs.From)
+	return imported, err
+}
+
 // chooseDailyLogs returns the logs that the data set lacks, and adds them to its record.
-func (a *addition) chooseDailyLogs(g *growth) (paths []string, _ error) {
+func (a *addition) chooseDailyLogs(ctx context.Context, g *growth) (paths []string, _ error) {
 	entries, err := os.ReadDir(a.DailyLogs)
 	if err != nil {
 		return nil, fmt.Errorf("%w; expected a folder on this machine", err)
 	}
-	if g.logs == nil || g.logs.Sizes == nil {
-		// The last day may be incomplete. Unlike the last action, the cut is never a stray.
-		g.logs = &addedLogs{From: time.UnixMilli(a.old.CutMS).UTC().Format(time.DateOnly), Sizes: map[string]int64{}}
+	imported, err := a.beginRecord(ctx, g)
+	if err != nil {
+		return nil, err
 	}
-	var names, undated []string
+	var names, undated, changed, overlapping []string
 	hasLaterDay := false
 	for _, entry := range entries {
 		name := entry.Name()
@@ -65,6 +87,11 @@ func (a *addition) chooseDailyLogs(g *growth) (paths []string, _ error) {
 			paths = append(paths, path)
 			names = append(names, name)
 			hasLaterDay = hasLaterDay || day > g.logs.From
+			if before > 0 {
+				changed = append(changed, name)
+			} else if size > 0 && imported.has(day) {
+				overlapping = append(overlapping, name)
+			}
 		}
 	}
 	missing := g.logs.listMissingDays(a.Until)
@@ -72,6 +99,14 @@ func (a *addition) chooseDailyLogs(g *growth) (paths []string, _ error) {
 		return nil, fmt.Errorf("%s has no new log: expected a name that begins with %s; an empty file is a day without actions", a.DailyLogs, a.Until)
 	}
 	g.say("logs", "%d to add: %.500s", len(names), strings.Join(names, " "))
+	if len(changed) > 0 {
+		g.say("warning", "these logs have changed since they were added, and are read again: %.500s. Their earlier rows stay, "+
+			"so a corrected row counts twice; to replace them, add the logs to a data set from before that day", strings.Join(changed, " "))
+	}
+	if len(overlapping) > 0 {
+		g.say("warning", "the data set already has actions on the days of these logs, but perhaps not all: %.500s. "+
+			"A row that differs from its imported form counts twice; to begin with a later day, pass --first-day", strings.Join(overlapping, " "))
+	}
 	if len(missing) > 0 {
 		g.say("missing", "%d days have no log, most recently %s; they are added once their logs arrive", len(missing), missing[0])
 	}

@@ -3,6 +3,7 @@
 package importer_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -63,6 +64,35 @@ func TestNoDailyLogIsSkipped(t *testing.T) {
 			t.Errorf("a night without a log: %v", err)
 		}
 	}
+}
+
+// The folder also holds the days that were imported, in a form that is no exact duplicate.
+func TestFirstNightBeginsWhereTheDataEnds(t *testing.T) {
+	slowtest.Mark(t)
+	logs := t.TempDir()
+	write := func(day int, rows string) {
+		if err := os.WriteFile(filepath.Join(logs, nameDay(day)+".csv"), []byte(shopHeader+rows), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for day := range 32 {
+		write(day, shopRow("c1", day, "s1", "buy"))
+	}
+	night := importer.AddOptions{DailyLogs: logs, Until: nameDay(31)}
+	var imported shop
+	for _, wrongClocks := range []int{0, 1, 10} {
+		rows := shopRows(0, 30)
+		for user := range wrongClocks {
+			rows += shopRow(fmt.Sprint("c", user), 33+user, "s1", "buy")
+		}
+		imported = importShop(t, shopOptions(t, rows))
+		imported.mustAdd(t, "", night).expectNote(t, "logs: 3 to add: "+nameDay(29))
+	}
+	night.FirstDay = nameDay(30)
+	s := imported.mustAdd(t, "", night)
+	s.expectNote(t, "logs: 2 to add: "+nameDay(30))
+	write(30, shopRow("c1", 30, "s1", "view"))
+	s.mustAdd(t, "", night).expectNote(t, "have changed since they were added, and are read again: "+nameDay(30))
 }
 
 func TestDroppedInterestsAreNoted(t *testing.T) {

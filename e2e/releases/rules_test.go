@@ -118,6 +118,14 @@ func (w *realWorld) Remove(name string) {
 	noError(w.T, os.RemoveAll(filepath.Join(w.dir, name)))
 }
 
+func (w *realWorld) Prune(keep int) {
+	line := fmt.Sprint("checkpoint prune --yes --without-cluster --keep-runs ", keep)
+	if w.stopCluster == nil {
+		line += " --token-file missing" // so that it asks nobody
+	}
+	w.runCommand(line, w.storeURL)
+}
+
 func (w *realWorld) LoseCluster() {
 	if w.stopCluster != nil {
 		w.stopCluster()

@@ -5,6 +5,7 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/history"
@@ -44,6 +45,10 @@ type Job struct {
 	Spec        json.RawMessage `json:"spec,omitempty"` // the job in canonical form
 	// Metric says what the scores are. It is missing until the first one, and for earlier versions.
 	Metric *Metric `json:"metric,omitempty"`
+	// Pruned says that `checkpoint prune` has deleted the newest or the best checkpoint.
+	Pruned bool `json:"pruned,omitempty"`
+	// Warning is about a change, and only in the answer to it.
+	Warning string `json:"warning,omitempty"`
 	// Best is the checkpoint that keep_best keeps first. It is missing if none has a score.
 	Best *Checkpoint `json:"best,omitempty"`
 	// BestEvaluation is the best of all evaluations. It is missing for earlier versions.
@@ -158,7 +163,7 @@ type Event struct {
 func DescribeJob(j *rpcpb.JobInfo) Job {
 	o := Job{
 		ID: j.Id, Name: j.Name, Key: j.Key, Owner: j.Owner, State: StateName(j.State), Reason: j.Reason,
-		JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps,
+		JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps, Pruned: j.Pruned, Warning: j.Warning,
 		Submitted: timeOfMillis(j.SubmittedMs), Generations: []Generation{}, Checkpoints: []Checkpoint{}, Spec: j.Spec,
 	}
 	o.Run = int(j.Run)
@@ -251,4 +256,24 @@ func StateName(s rpcpb.JobState) string {
 // HasEnded reports whether a job in this state has ended.
 func HasEnded(state string) bool {
 	return state == "succeeded" || state == "failed" || state == "cancelled"
+}
+
+// FormatBest names the job's best step and its score for people, or returns an empty text.
+func (j Job) FormatBest() string {
+	if j.Metric == nil || j.Best == nil && !j.LacksBest() {
+		return ""
+	}
+	direction := "highest"
+	if j.Metric.Lowest {
+		direction = "lowest"
+	}
+	if !j.LacksBest() {
+		return fmt.Sprintf("%s %s %.4g at step %d", direction, j.Metric.Name, *j.Best.Value, j.Best.Step)
+	}
+	e := j.BestEvaluation
+	text := fmt.Sprintf("%s %s %.4g at step %d, which has no checkpoint", direction, j.Metric.Name, *e.Value, e.Step)
+	if j.Best != nil {
+		text += fmt.Sprintf("; the best checkpoint has %.4g at step %d", *j.Best.Value, j.Best.Step)
+	}
+	return text
 }

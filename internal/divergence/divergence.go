@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -35,12 +36,13 @@ func IsDivergence(failure string) bool {
 	return FindStep(failure) > 0 && notFinite.MatchString(failure)
 }
 
-// AddAdvice appends the command that explains it to the error of a program that has diverged. spec
-// is the job in canonical form, and run is its name on a command line.
+// AddAdvice appends the next command to a job's error. spec is the job in canonical form, and run
+// is its name on a command line.
 func AddAdvice(failure string, spec []byte, run string) string {
+	run = printable.Command([]string{run})
 	s, err := job.FromCanonical(spec)
 	if err != nil || !s.What.HasProgram() || !IsDivergence(failure) {
-		return failure
+		return fmt.Sprintf("%s; `ringleader job logs %s` shows the workers' logs", failure, run)
 	}
 	return fmt.Sprintf("%s; `ringleader runs explain %s --allow-programs` replays the step", failure, run)
 }

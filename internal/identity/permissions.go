@@ -42,6 +42,7 @@ var permissions = map[string][]Role{
 
 	rpcpb.CoordinatorService_ListQueues_FullMethodName:  {Viewer, Submitter, Admin},
 	rpcpb.QuorumService_GetQuorum_FullMethodName:        {Worker},
+	rpcpb.PruneService_ClearPruning_FullMethodName:      {Submitter, Admin},
 	rpcpb.DemandService_GetDemand_FullMethodName:        {Viewer, Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeQueue_FullMethodName: {Admin},
 

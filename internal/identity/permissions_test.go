@@ -20,11 +20,11 @@ var allowed = map[Role][]string{
 	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage", "GetDemand", "FindStore", "ListFiles", "ReadFile"},
 	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
 		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage", "GetDemand",
-		"SetSecret", "ListSecrets", "DeleteSecret"},
+		"SetSecret", "ListSecrets", "DeleteSecret", "ClearPruning"},
 	Admin: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "ChangeQueue", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
 		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage", "GetDemand",
 		"DrainWorker", "UndrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken",
-		"SetSecret", "ListSecrets", "DeleteSecret"},
+		"SetSecret", "ListSecrets", "DeleteSecret", "ClearPruning"},
 	"": nil, // a caller that has proved nothing
 }
 

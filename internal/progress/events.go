@@ -1,6 +1,9 @@
 package progress
 
-import "github.com/ringleader-dev/ringleader/proto/rpcpb"
+import (
+	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
 
 // SeenEvents remembers the events of a job that were shown. The zero value has seen none.
 type SeenEvents struct {
@@ -19,4 +22,9 @@ func (s *SeenEvents) SelectNew(history []*rpcpb.Event) (unseen []*rpcpb.Event) {
 	}
 	s.times = times
 	return unseen
+}
+
+// RepeatsError reports whether an event only has the error with which a command is about to end.
+func RepeatsError(j *rpcpb.JobInfo, e *rpcpb.Event) bool {
+	return j.State == rpcpb.JobState_JOB_STATE_FAILED && e.Detail.GetKind() == history.KindFailed && e.TimeMs == j.EndedMs
 }

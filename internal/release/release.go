@@ -72,6 +72,8 @@ const (
 	StoredFiles     = V012 // Demand.stored_files
 	StoreSearches   = V012 // StoreSearched; workers need it for SearchStore
 	ForgottenJobs   = V012 // ForgottenJob; workers need it for Release.forgotten
+	Pruning         = V012 // JobPruned
+	EndedMoves      = V012 // JobChanged.has_ended
 )
 
 // The features of workers, with the messages and fields of the protocol that they need.

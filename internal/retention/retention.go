@@ -80,3 +80,14 @@ func (p Policy) ListBest(run []Checkpoint) (steps []int64) {
 	}
 	return steps
 }
+
+// FindOldestKeptRun returns the number of the oldest run that stays if a store keeps its newest
+// keep completed runs, or 0 if none has completed. Runs that began together share a number, and
+// stay together. keep is at least 1.
+func FindOldestKeptRun(completed []int, keep int) int {
+	if len(completed) == 0 {
+		return 0
+	}
+	sorted := slices.Sorted(slices.Values(completed))
+	return sorted[max(0, len(sorted)-keep)]
+}

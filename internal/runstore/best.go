@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/internal/retention"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -75,4 +76,21 @@ func (n *Named) ListBest(ctx context.Context) (ranked []Ranked, notes []string, 
 		}
 	}
 	return ranked, notes, nil
+}
+
+// FindBestOfOthers returns, by directory, the store's other runs whose best checkpoint it is.
+func (n *Named) FindBestOfOthers(ctx context.Context) map[string][]int {
+	bestOf := map[string][]int{}
+	index := curves.Index{Store: n.Store}
+	for _, run := range slices.Backward(n.catalog.Runs) {
+		if run == n.Run {
+			continue
+		}
+		other := Named{Store: index.Of(run.Number()), catalog: n.catalog}
+		other.setRun(run)
+		if ranked, _, err := other.ListBest(ctx); err == nil { // many jobs have no metric
+			bestOf[ranked[0].Dir] = append(bestOf[ranked[0].Dir], run.Number())
+		}
+	}
+	return bestOf
 }

@@ -3,6 +3,7 @@ package runstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -25,7 +26,7 @@ func (r Resolver) ReadFirst(ctx context.Context, q Request, read func(store chec
 		return object.RetryDenied(ctx, func() error { return read(store, dir) })
 	}
 	if dir != "" {
-		return nil, WithStoreCode(readDir(dir))
+		return nil, WithStoreCode(ExplainMissing(ctx, store, dir, readDir(dir)))
 	}
 	n, err := r.ResolveIn(ctx, store, "", q)
 	if err == nil {
@@ -39,6 +40,20 @@ func (r Resolver) ReadFirst(ctx context.Context, q Request, read func(store chec
 	}
 	return nil, WithStoreCode(fmt.Errorf("run %s: %w", q.Name, err))
 }
+
+// ExplainMissing adds the likely cause to the error of a checkpoint that has no manifest.
+func ExplainMissing(ctx context.Context, store checkpoints.Store, dir string, err error) error {
+	if !errors.Is(err, checkpoints.ErrNotExist) {
+		return err
+	}
+	_, missing := store.Stat(ctx, path.Join(dir, checkpoints.ManifestName))
+	if !errors.Is(missing, checkpoints.ErrNotExist) || errors.Is(missing, checkpoints.ErrDenied) {
+		return err
+	}
+	return fmt.Errorf("%w; if the checkpoint once existed, it is gone: %s", err, goneAdvice)
+}
+
+const goneAdvice = "retention or `ringleader checkpoint prune` may have deleted it"
 
 func (n *Named) readFirst(ctx context.Context, read func(dir string) error, warn io.Writer) error {
 	if n.Doubt != nil {

@@ -92,7 +92,7 @@ func (r Resolver) ResolveIn(ctx context.Context, store checkpoints.Store, dir st
 		}
 		n.chooseNested(q.Warn)
 	default:
-		isDirectory := n.chooseTrained(q.Name, trained, q.Warn)
+		isDirectory := n.chooseTrained(ctx, q.Name, trained, q.Warn)
 		if !isDirectory {
 			n.chooseOfStore(q.resumes(store), q.Warn)
 		}
@@ -134,10 +134,10 @@ func (n *Named) chooseNested(warn io.Writer) {
 
 // chooseTrained chooses the last run that a directory has trained and that has a checkpoint. It
 // returns false if the name is no directory, or if the directory's records do not tell.
-func (n *Named) chooseTrained(runURL string, trained []Trained, warn io.Writer) bool {
+func (n *Named) chooseTrained(ctx context.Context, runURL string, trained []Trained, warn io.Writer) bool {
 	for i, t := range trained {
 		run := t.FindIn(n.catalog)
-		if t.OnlyNumber && run == nil {
+		if t.OnlyNumber && run == nil && !mayBePruned(ctx, n.Store) {
 			warnf(warn, "no checkpoint records the run of %s, so the directory stands for its store", runURL)
 			return false
 		}
@@ -157,7 +157,8 @@ func (n *Named) chooseTrained(runURL string, trained []Trained, warn io.Writer) 
 	}
 	if trained != nil {
 		n.Number = trained[0].Number()
-		n.Doubt = fmt.Errorf("its run has no readable checkpoint, and those in %s belong to other runs: %w", n.Store.URL(), checkpoints.ErrNotExist)
+		n.Doubt = fmt.Errorf("its run has no readable checkpoint, and those in %s belong to other runs: %w; "+
+			"if it had one, that is gone: %s", n.Store.URL(), checkpoints.ErrNotExist, goneAdvice)
 		n.Doubt = errors.Join(n.Doubt, n.findProblem(func(Checkpoint) bool { return true }))
 	}
 	return trained != nil

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+
+	"github.com/ringleader-dev/ringleader/internal/mountpoint"
 )
 
 // certificateFiles serves the certificate in two PEM files, which a tool such as certbot or
@@ -41,6 +43,8 @@ func openCertificateFiles(certFile, keyFile string, log *slog.Logger) (*certific
 	if err := c.usePair(pair); err != nil {
 		return nil, err
 	}
+	mountpoint.WarnIfMounted(log, certFile)
+	mountpoint.WarnIfMounted(log, keyFile)
 	return c, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -189,3 +190,6 @@ func (l Lists) HasJob(id string) bool { return l.jobs[id] }
 
 // IsEmpty reports whether the store has no list.
 func (l Lists) IsEmpty() bool { return len(l.jobs) == 0 }
+
+// ListJobs returns the ids of the jobs that have a list, sorted.
+func (l Lists) ListJobs() []string { return slices.Sorted(maps.Keys(l.jobs)) }

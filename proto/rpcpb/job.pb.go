@@ -179,6 +179,8 @@ type JobInfo struct {
 	BestEvaluation *Evaluation  `protobuf:"bytes,50,opt,name=best_evaluation,json=bestEvaluation,proto3" json:"best_evaluation,omitempty"` // of all, also if its checkpoint is gone; earlier versions send none
 	Run            int32        `protobuf:"varint,100,opt,name=run,proto3" json:"run,omitempty"`                                           // the number of the job's run in its store; 0: unknown, or not chosen yet
 	StoredFiles    *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`         // absent if the job has neither a copy nor a git state
+	Pruned         bool         `protobuf:"varint,170,opt,name=pruned,proto3" json:"pruned,omitempty"`                                     // `checkpoint prune` has deleted its newest or its best checkpoint
+	Warning        string       `protobuf:"bytes,171,opt,name=warning,proto3" json:"warning,omitempty"`                                    // about a change; only in the answer to ChangeJob
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -414,6 +416,20 @@ func (x *JobInfo) GetStoredFiles() *StoredFiles {
 		return x.StoredFiles
 	}
 	return nil
+}
+
+func (x *JobInfo) GetPruned() bool {
+	if x != nil {
+		return x.Pruned
+	}
+	return false
+}
+
+func (x *JobInfo) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 // Evaluation is the score of a step.
@@ -2685,7 +2701,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xba\b\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xee\b\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2719,7 +2735,9 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x04kept\x18- \x01(\bR\x04kept\x12F\n" +
 	"\x0fbest_evaluation\x182 \x01(\v2\x1d.ringleader.rpc.v1.EvaluationR\x0ebestEvaluation\x12\x10\n" +
 	"\x03run\x18d \x01(\x05R\x03run\x12B\n" +
-	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\"6\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12\x17\n" +
+	"\x06pruned\x18\xaa\x01 \x01(\bR\x06pruned\x12\x19\n" +
+	"\awarning\x18\xab\x01 \x01(\tR\awarning\"6\n" +
 	"\n" +
 	"Evaluation\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x14\n" +

@@ -163,6 +163,20 @@ def check_network_policies() -> None:
         assert selected.items() <= release[name]["spec"]["template"]["metadata"]["labels"].items()
 
 
+def check_backup() -> None:
+    """Checks that the CronJob is off by default, and that only its pod gets the bucket's keys."""
+    assert "CronJob/backup" not in render("default", chart, {})
+    values = {"url": "s3://backups/ringleader", "envFrom": [{"secretRef": {"name": "vault"}}]}
+    release = render("backup", chart, {"backup": values})
+    pod = get_pod(release.pop("CronJob/backup")["spec"]["jobTemplate"])
+    (container,) = pod["containers"]
+    assert container["args"][:3] == ["coordinator", "backup", "s3://backups/ringleader/"]
+    assert container["envFrom"] == values["envFrom"]
+    coordinators = get_pod(release["StatefulSet/coordinator"])
+    assert list_secrets(pod, container) <= list_secrets(coordinators, coordinators["containers"][0])
+    assert "vault" not in yaml.safe_dump(release)
+
+
 def check_scratch() -> None:
     """Checks that a worker has /dev/shm and /var/tmp once, also if the values mount one of them."""
     own = {
@@ -270,5 +284,6 @@ check_pools_with_equal_names()
 check_earlier_keda_and_coordinators()
 check_all_values()
 check_network_policies()
+check_backup()
 check_scratch()
 check_upgrade()

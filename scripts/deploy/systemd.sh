@@ -6,7 +6,7 @@ set -euxo pipefail
 
 cd /source
 install -m 755 bin/ringleader-cuda /usr/bin/ringleader
-install -D -m 644 deploy/systemd/*.service -t /etc/systemd/system/
+install -D -m 644 deploy/systemd/*.service deploy/systemd/*.timer -t /etc/systemd/system/
 install -D -m 644 deploy/systemd/ringleader.sysusers.conf /etc/sysusers.d/ringleader.conf && systemd-sysusers
 install -d /etc/ringleader/worker
 ringleader token new > /etc/ringleader/token

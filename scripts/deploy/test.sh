@@ -106,10 +106,10 @@ test_units() {
   local root=$cache/units
   rm -rf "$root" && mkdir -p "$root/usr/bin" "$root/etc/systemd/system"
   install -m 755 $program "$root/usr/bin/ringleader"
-  cp deploy/systemd/*.service "$root/etc/systemd/system/"
+  cp deploy/systemd/*.service deploy/systemd/*.timer "$root/etc/systemd/system/"
   # verify looks for the program at the path that the unit names.
   sed -i "s|/usr/bin/ringleader|$root/usr/bin/ringleader|" "$root/etc/systemd/system/"*.service
-  systemd-analyze verify "$root/etc/systemd/system/"*.service
+  systemd-analyze verify "$root/etc/systemd/system/"*.{service,timer}
   systemd-sysusers --dry-run "$PWD/deploy/systemd/ringleader.sysusers.conf" >/dev/null
   boot_units
 }

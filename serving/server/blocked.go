@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/bitset"
 	"github.com/ringleader-dev/ringleader/internal/idlist"
+	"github.com/ringleader-dev/ringleader/internal/mountpoint"
 )
 
 // blockedEvery is the time between two reads of Options.BlockedItems.
@@ -91,6 +92,7 @@ func (c *catalogue) hasItem(id string) bool {
 // watchBlocked follows the file until ctx ends. It does not share the goroutine of watchModels,
 // which may be busy with a new data set for minutes.
 func (s *server) watchBlocked(ctx context.Context) {
+	mountpoint.WarnIfMounted(s.Log, s.BlockedItems)
 	tick := time.NewTicker(blockedEvery)
 	defer tick.Stop()
 	warned := ""

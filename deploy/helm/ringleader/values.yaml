@@ -32,6 +32,13 @@ coordinator:
   nodeSelector: {}
   tolerations: []
 
+# A CronJob that backs up the coordinators. It also takes env, priorityClassName, nodeSelector and tolerations.
+backup:
+  url: ""                 # such as s3://backups/ringleader, which workers must not be able to read. Empty: no backups
+  schedule: "0 2 * * *"
+  envFrom: []             # - secretRef: {name: backup-credentials}
+  serviceAccountName: ""
+
 # One entry for each kind of node. Devices of one pod sum gradients in shared memory.
 workers:
   cpu:

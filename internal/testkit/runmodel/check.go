@@ -55,6 +55,10 @@ func (m *model) apply(a Action) *Violation {
 		m.sources[a.Source] = min(m.sources[a.Source], -m.sources[a.Source])
 	case LoseCluster:
 		m.loseCluster()
+	case KeepOneRun:
+		return m.prune(1)
+	case KeepTwoRuns:
+		return m.prune(2)
 	case Remove:
 		if m.names[a.Name] != nil {
 			m.world.Remove(a.Name)
@@ -141,11 +145,12 @@ func (m *model) train(a Action) *Violation {
 	r := m.remember(c, now, e, got)
 	if denial.Archived != "" {
 		r.mayLackBest = true
+		m.hasArchived = true
 		if !slices.Contains(m.world.ListStored(), denial.Archived) {
 			return violate(ResultStays, "an archived checkpoint is deleted: %s", denial.Archived)
 		}
 		if slices.Contains(got.Written, denial.Archived) {
-			m.rewriteArchived(denial.Archived)
+			m.rewriteArchived(denial.Archived, r)
 		}
 	}
 	if v := m.checkDeletions(r); v != nil {
@@ -167,10 +172,13 @@ func (m *model) train(a Action) *Violation {
 
 // rewriteArchived notes that a command has replaced a checkpoint which it could not read, and with
 // it the record of the earlier writers.
-func (m *model) rewriteArchived(checkpoint string) {
+func (m *model) rewriteArchived(checkpoint string, writer *run) {
 	m.stored = append(m.stored[1:], checkpoint)
 	for _, r := range m.runs {
 		r.mayLackBest = r.mayLackBest || slices.Contains(r.checkpoints, checkpoint)
+		if r != writer && slices.Contains(r.checkpoints, checkpoint) {
+			r.disowned = append(r.disowned, checkpoint)
+		}
 	}
 }
 

@@ -23,6 +23,8 @@ const (
 	DeleteSource   Verb = "delete the source"
 	Remove         Verb = "lose the directory, or delete the job"
 	LoseCluster    Verb = "lose the cluster"
+	KeepOneRun     Verb = "prune, and keep one run"
+	KeepTwoRuns    Verb = "prune, and keep two runs"
 )
 
 // Action is one thing that a user does, or that happens to them. A command whose name is in use
@@ -104,6 +106,7 @@ func Draw(seed uint64, releases ...string) Sequence {
 			s.Actions = append(s.Actions, Action{Train, c})
 		}
 	}
+	s.Actions = addPrunings(seed, s.Actions)
 	s.Finale = choose(r, DamageResult, DamageRun, DamageRun, DamageOrigin, DamageOrigin, TuneTwice, SubmitTwice)
 	return s
 }

@@ -13,11 +13,13 @@ type run struct {
 
 	written     []string // all checkpoints that it has ever written
 	checkpoints []string // the written ones that it has not deleted
+	disowned    []string // those whose origin no longer lists it
 	completion  string   // the checkpoint of its very last step, once a command has reported it
 	completedBy int      // the number of commands that had trained by then
 	lastWriter  string   // the name of the command that wrote its highest step
 	ends        []int    // the steps at which its commands have succeeded
 
+	isPruned    bool // pruning has deleted some of its checkpoints
 	isResumed   bool // a command has named it by its store
 	isAnonymous bool // only 0.8 has trained it, which does not record where a run began
 	isMixed     bool // its labels have changed on the way, so no undisturbed run compares with it
@@ -78,6 +80,8 @@ type model struct {
 	stored   []string        // the checkpoints in the store, in the order in which they appeared
 	// A command has been stopped, perhaps while it was about to replace the output.
 	hasStopped bool
+	// A command has trained while it could not read a checkpoint.
+	hasArchived bool
 }
 
 // listRuns returns the runs that have a checkpoint, the latest first.
@@ -228,7 +232,12 @@ func (m *model) beginRun(c Command, now Inputs) *run {
 	if c.Start == OwnStore {
 		c.Start = Plain
 	}
-	r := &run{first: c, inputs: now, after: len(m.listRuns()), isAnonymous: c.Release == Release08}
+	r := &run{first: c, inputs: now, isAnonymous: c.Release == Release08}
+	for _, earlier := range m.runs {
+		if len(earlier.written) > 0 {
+			r.after++
+		}
+	}
 	m.runs = append(m.runs, r)
 	return r
 }

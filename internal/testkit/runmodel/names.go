@@ -13,6 +13,9 @@ func (m *model) findNamed(name string) *run {
 	if name == StoreName {
 		return cmp.Or(m.findRun((*run).isComplete), m.findHighest())
 	}
+	if m.isResultBack(name) {
+		return nil
+	}
 	for _, r := range slices.Backward(m.names[name].runs) {
 		if len(r.checkpoints) > 0 {
 			return r
@@ -23,6 +26,14 @@ func (m *model) findNamed(name string) *run {
 
 func (m *model) checkNames(names ...string) *Violation {
 	for _, name := range names {
+		if m.isResultBack(name) {
+			got := m.world.Resolve(name).Final
+			isOwn := slices.ContainsFunc(m.names[name].runs, func(r *run) bool { return slices.Contains(r.written, got) })
+			if got != "" && !isOwn {
+				return violate(NameMeansOneRun, "a pruned name exports a different run: %s stands for %s", name, got)
+			}
+			continue
+		}
 		r := m.findNamed(name)
 		if IsKey(name) && (r == nil || !slices.Contains(r.checkpoints, m.names[name].final)) {
 			continue // the job has no result, or its run was resumed on purpose

@@ -120,6 +120,8 @@ type World interface {
 	ListStored() []string
 	// Remove loses a directory with its disk, or deletes the job with a key.
 	Remove(name string)
+	// Prune deletes the checkpoints of all but the newest keep completed runs.
+	Prune(keep int)
 	// LoseCluster replaces the cluster by one that knows no job.
 	LoseCluster()
 	// CanDeny reports whether Train applies its Denial to a command.
