@@ -47,7 +47,7 @@ func (s *Submitter) noteUnopened(program *job.Program, files *jobFiles) {
 	}
 }
 
-var errOldCluster = errors.New("that needs version 0.12 or later on all coordinators")
+var errOldCluster = errors.New("storing them needs version 0.12 or later on all coordinators")
 
 // uploadCopy stores a job's files below the coordinators' --stores, and returns their record. After
 // an error, the record has only the git state.

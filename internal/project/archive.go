@@ -32,13 +32,20 @@ const CopyFolder = "project"
 // NameCopy returns the name in a job's store of the copy of the archive at a URL.
 func NameCopy(url string) string { return path.Join(CopyFolder, path.Base(url)) }
 
+// minDeflated is the size below which compressing a file saves less than its setup costs.
+const minDeflated = 512
+
 // Pack returns the project as a zip file.
 func (p *Project) Pack() ([]byte, error) {
 	var packed bytes.Buffer
 	archive := zip.NewWriter(&packed)
 	for _, name := range p.listNames() {
 		f := p.files[name]
-		if err := addEntry(archive, name, f.mode(), zip.Deflate, bytes.NewReader(f.content)); err != nil {
+		method := zip.Deflate
+		if len(f.content) < minDeflated {
+			method = zip.Store
+		}
+		if err := addEntry(archive, name, f.mode(), method, bytes.NewReader(f.content)); err != nil {
 			return nil, fmt.Errorf("pack %s: %w", name, err)
 		}
 	}

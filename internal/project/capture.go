@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -181,7 +180,11 @@ func (c *capture) addMarker(name string) {
 }
 
 func (c *capture) addRead(name string) {
-	if len(c.overflow) > 0 && len(c.Compared) >= MaxFiles || c.isHidden(name) {
+	if c.isHidden(name) {
+		return
+	}
+	if len(c.overflow) > 0 && len(c.Compared) >= MaxFiles {
+		c.overflow = append(c.overflow, name)
 		return
 	}
 	if _, isReplaced := c.loading.Replaced[name]; !isReplaced {
@@ -241,7 +244,9 @@ func (c *capture) storeContent(name string, f file, role Role) {
 	case !c.isNew(name):
 	case len(c.files) >= MaxFiles-1 || len(f.content) > c.room: // the index is a file too
 		c.overflow = append(c.overflow, name)
-		c.compareFile(name)
+		if len(c.Compared) < MaxFiles {
+			c.Compared[name] = fmt.Sprintf("%x", f.sum)
+		}
 	default:
 		c.room -= len(f.content)
 		c.files[name] = f
@@ -284,8 +289,8 @@ func (c *capture) listWarnings() (warnings []string) {
 		warnings = append(warnings, WarnOfUnstored(fmt.Sprintf("git cannot say which of them may hold credentials (%v)", err)))
 	}
 	if len(c.overflow) > 0 {
-		warnings = append(warnings, WarnOfUnstored(fmt.Sprintf("the limit of %d files and %d MiB leaves no room for %s and others",
-			MaxFiles, MaxBytes>>20, printable.QuoteNames(c.shortenNames(c.overflow[:1])))))
+		warnings = append(warnings, WarnOfUnstored(fmt.Sprintf("the limit of %d files and %d MiB leaves no room for %s",
+			MaxFiles, MaxBytes>>20, quoteSome(c.shortenNames(c.overflow)))))
 	}
 	return warnings
 }

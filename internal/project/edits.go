@@ -58,11 +58,20 @@ func (c *Copy) Summarize() string {
 	switch {
 	case len(c.Compared) > 0:
 		names := c.shortenNames(sortByCrowding(slices.Collect(maps.Keys(c.Compared))))
-		return fmt.Sprintf("stored %d of the program's files with the job; only compared: %s", len(c.files), printable.QuoteNames(names))
+		return fmt.Sprintf("stored %d of the program's files with the job; only compared: %s", len(c.files), quoteSome(names))
 	case c.HasFurtherFiles():
 		return fmt.Sprintf("stored %d files with the job", len(c.files))
 	}
 	return ""
+}
+
+// quoteSome keeps a list of names within a line or two.
+func quoteSome(names []string) string {
+	const named = 6
+	if len(names) <= named {
+		return printable.QuoteNames(names)
+	}
+	return fmt.Sprintf("%s and %d more", printable.QuoteNames(names[:named]), len(names)-named)
 }
 
 // shortenNames makes paths relative to the program's folder, unless that makes them longer.

@@ -29,7 +29,7 @@ def read_content(path: str, limit: int | None = None) -> bytes | None:
         status = os.stat(path)
         if not stat.S_ISREG(status.st_mode) or (limit is not None and status.st_size > limit):
             return None
-        with open(path, "rb") as file:
+        with open(path, "rb", buffering=0) as file:
             return file.read()
     except (OSError, ValueError):
         return None

@@ -104,19 +104,27 @@ class Entries(Iterator[Entry], contextlib.ExitStack):
         return next(self.entries)
 
 
+class Suspension:
+    """Surrounds each patched call, for which a generator's context would be too slow."""
+
+    def __init__(self, patches: PathPatches) -> None:
+        self.patches = patches
+        self.before = patches.is_suspended
+
+    def __enter__(self) -> None:
+        self.patches.is_suspended = True
+
+    def __exit__(self, *_: object) -> None:
+        self.patches.is_suspended = self.before
+
+
 class PathPatches(threading.local):
     """Patches functions that take paths. The patches step aside while their thread is in a rule."""
 
-    is_suspended = False
+    is_suspended: bool = False
 
-    @contextlib.contextmanager
-    def suspend_patches(self) -> Iterator[None]:
-        before = self.is_suspended
-        self.is_suspended = True
-        try:
-            yield
-        finally:
-            self.is_suspended = before
+    def suspend_patches(self) -> Suspension:
+        return Suspension(self)
 
     def may_concern(self, _arguments: tuple[object, ...]) -> bool:
         """Lets a subclass spare most calls the cost of its rules."""

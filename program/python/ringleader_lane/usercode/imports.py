@@ -87,7 +87,9 @@ def parse_imports(text: bytes) -> list[Imported]:
     """Returns the imports in a module, also those in its functions."""
     found: list[Imported] = []
     with contextlib.suppress(SyntaxError, ValueError):  # its import would fail too
-        for node in ast.walk(ast.parse(text)):
+        has_calls = b"import_module" in text or b"__import__" in text
+        walk = ast.walk if has_calls else walk_statements
+        for node in walk(ast.parse(text)):
             if isinstance(node, ast.Import):
                 found += (Imported(alias.name) for alias in node.names)
             elif isinstance(node, ast.ImportFrom):
@@ -96,6 +98,15 @@ def parse_imports(text: bytes) -> list[Imported]:
             elif isinstance(node, ast.Call) and (name := read_import_call(node)):
                 found.append(Imported(name, is_call=True))
     return found
+
+
+def walk_statements(tree: ast.AST) -> Iterator[ast.AST]:
+    """Is ast.walk without the expressions, which are most of a module."""
+    pending = [tree]
+    while pending:
+        yield (node := pending.pop())
+        for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+            pending += getattr(node, field, ())
 
 
 def read_import_call(call: ast.Call) -> str:

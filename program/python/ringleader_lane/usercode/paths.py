@@ -18,6 +18,7 @@ from .stored import stored
 
 MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
+LISTINGS = "os.listdir", "os.scandir"
 CODE = (".py", ".pyc", ".so")
 KERNEL_FOLDERS = "/proc/", "/sys/"
 SYSTEM_FOLDERS = ("/etc/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
@@ -60,11 +61,10 @@ def record_access(event: str, path: str, flags: int) -> None:
     """Is called by the audit hook, and must not fail the program's call."""
     if is_installed(path) or "__pycache__" in path or path.startswith(KERNEL_FOLDERS):
         return
-    caller = find_caller(2)
     with contextlib.suppress(OSError, ValueError), stored.patches.suspend_patches():
         if event == "open" and not path.startswith(STANDARD):
             accesses.record_open(path, flags)
-        elif event in ("os.listdir", "os.scandir") and "<frozen importlib" not in caller.path:
+        elif event in LISTINGS and "<frozen importlib" not in find_caller(2).path:
             accesses.listed.add(make_absolute(path))
 
 

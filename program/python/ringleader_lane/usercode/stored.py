@@ -19,6 +19,7 @@ from .accesses import MAX_SIZE, accesses, read_content
 from .diversion import PathPatches
 
 MAX_LINKED = 1000  # entries of a folder that link_neighbours handles
+MAX_UNKNOWN = 10_000  # files outside of the index; more than that are a data set
 CODE_ROLES = "main", "module"
 STEADY_ROLES = *CODE_ROLES, "included"  # these come from the copy after the loading too
 # project.IsWarning recognizes these words.
@@ -27,7 +28,7 @@ INCLUDE = "what.program.include gives all workers the same content"
 
 
 def is_below(path: str, folder: str) -> bool:
-    return path == folder or path.startswith(os.path.join(folder, ""))
+    return path == folder or path.startswith(folder.rstrip("/") + "/")
 
 
 def move_path(path: str, old: str, new: str) -> str:
@@ -37,10 +38,15 @@ def move_path(path: str, old: str, new: str) -> str:
 
 class StoredPatches(PathPatches):
     def may_concern(self, arguments: tuple[object, ...]) -> bool:
-        """Passes over a path whose last two parts are no stored names, as in most data sets."""
-        if stored.is_loading or not arguments or not isinstance(arguments[0], str):
+        """Passes over a read of a file that has none of the stored names, as in most data sets."""
+        if not arguments or not isinstance(path := arguments[0], str) or "/.." in path:
             return True
-        return not stored.names.isdisjoint(arguments[0].rsplit("/", 2)[-2:])
+        folder, _, name = path.rpartition("/")
+        if not name or name in stored.names:
+            return True
+        if len(arguments) > 1 and arguments[1] not in ("r", "rb"):
+            return True
+        return folder.rpartition("/")[2] in stored.names and not stored.has_folder(folder)
 
 
 class StoredFiles:
@@ -67,7 +73,8 @@ class StoredFiles:
             self.index = json.load(file)
         self.roles = self.index["roles"]
         self.compared = self.index.get("compared", {})
-        self.mount("/", "/")
+        for path in (*self.roles, *self.compared):
+            self.add_path(path, path)
         if request["moved_to"]:
             self.mount(request["moved_from"], request["moved_to"])
         if self.runs_in_tree():
@@ -141,6 +148,10 @@ class StoredFiles:
     def runs_in_tree(self) -> bool:
         return self.request["moved_to"] == self.request["tree"]
 
+    def has_folder(self, folder: str) -> bool:
+        with self.patches.suspend_patches():
+            return os.path.isdir(folder)
+
     def find_role(self, live: str) -> str:
         """Returns "" for a file that is not stored."""
         return self.roles.get(self.recorded.get(live, ""), "")
@@ -156,7 +167,7 @@ class StoredFiles:
     def read_file(self, live: str) -> bytes:
         """Returns the stored content of a file, or else the live one."""
         path = self.name_copy(self.recorded[live]) if self.serves(live) else live
-        with open(path, "rb") as file:
+        with self.patches.suspend_patches(), open(path, "rb", buffering=0) as file:
             return file.read()
 
     def differs(self, live: str) -> bool:
@@ -199,7 +210,7 @@ class StoredFiles:
         package = self.index.get("packages", {}).get(name)
         if package is None:
             return ""
-        for live, path in self.recorded.items():
+        for live, path in self.recorded.items() if self.compared else ():
             is_unstored = path in self.compared and path.endswith(".py")
             is_inside = is_unstored and any(is_below(path, place) for place in package["places"])
             if is_inside and self.has_other_hash(live):
@@ -228,8 +239,10 @@ class StoredFiles:
             used = {*accesses.read, *imported} - accesses.written
             unstored = {live for live, path in self.recorded.items() if path in self.compared}
             self.warn_of_content(filter(self.has_other_hash, used & unstored))
-            self.warn_of_content(filter(self.is_newcomer, used - self.recorded.keys()))
-            present = {self.recorded[live] for live in unstored if os.path.exists(live)}
+            unknown = used - self.recorded.keys()
+            if len(unknown) <= MAX_UNKNOWN:
+                self.warn_of_content(filter(self.is_newcomer, unknown))
+            present = {self.recorded[live] for live in unstored if os.access(live, os.F_OK)}
         absent = (path for path in self.compared.keys() - present if not path.endswith(".py"))
         self.warn("this machine lacks {}, which the program read at its submission", absent)
 

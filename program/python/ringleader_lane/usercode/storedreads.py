@@ -38,20 +38,23 @@ def is_removed_folder(live: str) -> bool:
 
 
 def for_status(path: Path, call: Arguments) -> Path:
-    live = find_live(path, call)
+    return redirect_path(path, find_live(path, call))
+
+
+def redirect_path(path: Path, live: str) -> Path:
     if is_removed_folder(live):
         return stored.name_copy(stored.folders[live])
     if copy := stored.choose_file(live):
         return copy
     # The kernel cannot walk through a removed folder, even if the path leaves it again.
     start, leaves, _ = os.fsdecode(path).partition("/..")
-    return live if leaves and is_removed_folder(find_live(start, call)) else path
+    return live if live and leaves and is_removed_folder(find_live(start, {})) else path
 
 
 def for_reading(path: Path, call: Arguments) -> Path:
-    chosen = for_status(path, call)
-    live = find_live(chosen, call)
-    if stored.find_role(live) and stored.differs(live):
+    live = find_live(path, call)
+    chosen = redirect_path(path, live)
+    if chosen is path and stored.find_role(live) and stored.differs(live):
         stored.warn_of_content([live])
     return chosen
 

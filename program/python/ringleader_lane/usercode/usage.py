@@ -68,7 +68,7 @@ def describe_usage(modules: Modules, source: str, imports: dict[str, Import]) ->
     replaced = {
         path: base64.b64encode(content).decode()
         for path, content in (accesses.first_contents | texts).items()
-        if content is not None and content != read_content(path)
+        if content is not None and path not in stored.recorded and content != read_content(path)
     }
     return {
         "directory": accesses.directory,
