@@ -99,7 +99,9 @@ class Modules:
 
 def is_generated(name: str, path: str) -> bool:
     """Recognizes the modules that PyTorch writes during a step, when no audit hook is watching."""
-    return name.startswith(("torch._inductor.", "_remote_module_")) and is_portable(path)
+    generator = sys.modules.get("torch.distributed.nn.jit.instantiator")
+    is_template = os.path.dirname(path) == getattr(generator, "INSTANTIATED_TEMPLATE_DIR_PATH", "")
+    return is_template or (name.startswith("torch._inductor.") and is_portable(path))
 
 
 def load_stored(file: str, load_live: Callable[[], CodeType | None]) -> CodeType | None:
