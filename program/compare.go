@@ -68,7 +68,7 @@ func (p *Program) compare(ctx context.Context, w *job.What) error {
 		unit = "parts"
 	}
 	differ := func(format string, args ...any) error {
-		return fmt.Errorf("%s: %s where the job was submitted; give all workers the same data and files%s",
+		return fmt.Errorf("%s: %s where the job was submitted; give all workers the same data and files, and seed each random generator that the program creates%s",
 			file, fmt.Sprintf(format, args...), p.nameFiles())
 	}
 	switch here, isMixed := p.Numerics(), w.Mixed == "allow"; {

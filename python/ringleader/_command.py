@@ -52,7 +52,10 @@ def open_environment(variables: Mapping[str, str]) -> Iterator[dict[str, str]]:
     env = make_environment(variables)
     neighbour = os.path.join(os.path.dirname(sys.executable), "python3")
     is_virtual = sys.prefix != sys.base_prefix  # a link would lose the environment's packages
-    if is_virtual or os.path.realpath(neighbour) == os.path.realpath(sys.executable):
+    real = os.path.realpath(sys.executable)
+    # A server that embeds Python, such as uWSGI, names its own binary as sys.executable.
+    is_python = any("python" in os.path.basename(name) for name in (sys.executable, real))
+    if is_virtual or not is_python or os.path.realpath(neighbour) == real:
         yield env
         return
     with ExitStack() as cleanup:

@@ -174,6 +174,17 @@ def test_program_runs_in_the_callers_python(
     subprocess.run([system_python, "-c", code], env=env, check=True)
 
 
+def test_a_server_that_embeds_python_is_not_started(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "uwsgi").symlink_to("/bin/false")
+    (tmp_path / "python3").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
+    (tmp_path / "python3").chmod(0o755)
+    monkeypatch.setattr(sys, "executable", str(tmp_path / "uwsgi"))
+    monkeypatch.setattr(sys, "prefix", sys.base_prefix)
+    assert ringleader.local("job.yaml", "run").arrays()
+
+
 def test_second_call_reuses_the_environment(system_python: Path, tmp_path: Path) -> None:
     project = tmp_path / "project"
     project.mkdir()

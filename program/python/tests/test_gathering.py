@@ -66,6 +66,12 @@ self.scale = collect(x).mean().item()  # here""",
     "through a buffer": """
 loss = loss * float(model.center)
 model.center.copy_(collect(x).mean())  # here""",
+    "a shape to which the caller would pad": """
+if dist.is_initialized():
+    shapes = [torch.tensor([4, 4]) for _ in range(2)]
+    dist.all_gather(shapes, torch.tensor([4, 4]))  # here
+    assert shapes[1].abs().max() < 10
+    loss = loss * (shapes[1].prod() / 16)""",
     "all_reduce": """
 if dist.is_initialized():
     dist.all_reduce(x, op=dist.ReduceOp.MAX)  # here

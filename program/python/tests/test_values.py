@@ -168,6 +168,11 @@ def return_output(value: str, hook: str) -> str:
         {hook}"""
 
 
+def test_a_single_process_gets_the_predictions_of_each_example() -> None:
+    source = return_output("list(torch.ones(20, 1000))", "assert sum(outputs['extra'])[0] == 20")
+    assert "extra" not in Run(source, **ONE).notes
+
+
 def test_outputs_that_all_processes_share_keep_their_type() -> None:
     hook = "assert repr(outputs['extra']) == '3'"
     assert "extra" not in Run(return_output("3", hook), **TWO).notes
@@ -180,7 +185,11 @@ def test_an_output_that_is_none_in_some_processes_is_named() -> None:
 
 @pytest.mark.parametrize(
     ("value", "reason"),
-    [("batch[0]", "differs between the shards"), ("torch.ones(5000)", "has more than 4096")],
+    [
+        ("batch[0]", "differs between the shards"),
+        ("torch.ones(5000)", "has more than 4096"),
+        ("list(torch.ones(64, 1000))", "has more than 4096 elements in an array, more than 16384"),
+    ],
 )
 def test_an_output_that_no_hook_can_get_is_named(value: str, reason: str) -> None:
     refusal = read_refusal(return_output(value, "outputs['extra'].sum()"), **TWO)

@@ -19,6 +19,7 @@ from ..usercode.ownership import find_site
 from ..usercode.world import COLLECTIVES, OPERATIONS
 
 FAR = 1000  # times the largest value plus 1
+MAX_DIMENSIONS = 8
 
 
 def shift_value(value: Any, direction: int) -> Any:
@@ -45,6 +46,13 @@ def shift_tensor(t: torch.Tensor, direction: int) -> torch.Tensor:
     return t + direction * FAR * (1 + largest)
 
 
+def shift_gathered(t: torch.Tensor, direction: int) -> torch.Tensor:
+    """Moves a few integers only a little: they may be a shape to which the caller pads."""
+    if t.dtype in (torch.int32, torch.int64) and t.dim() <= 1 and t.numel() <= MAX_DIMENSIONS:
+        return t + direction * (2 + t.abs() // 16)
+    return shift_tensor(t.detach(), direction)
+
+
 class Peers:
     """This process is the first of its group, and each other one has its values, shifted."""
 
@@ -63,12 +71,12 @@ class Peers:
         self.lines[site.stack] = site.line.describe()
         return self.direction if site.stack in self.shifted else 0
 
-    def list_values(self, own: Any) -> list[Any]:
+    def list_values(self, own: Any, shift: Callable[[Any, int], Any] = shift_value) -> list[Any]:
         """Returns the value of each process."""
         direction = self.choose_direction()
         if self.has_group:
             self.guards.add(self.last_question)
-        others = [shift_value(own, direction) for _ in range(1, self.size)]
+        others = [shift(own, direction) for _ in range(1, self.size)]
         return [shift_value(own, 0), *others]
 
     def install(self) -> None:
@@ -138,11 +146,11 @@ class Peers:
         return True
 
     def gather_into_list(self, outputs: list[torch.Tensor], own: torch.Tensor) -> None:
-        for output, value in zip(outputs, self.list_values(own), strict=True):
+        for output, value in zip(outputs, self.list_values(own, shift_gathered), strict=True):
             output.data.copy_(value)
 
     def gather_into_tensor(self, output: torch.Tensor, own: torch.Tensor) -> None:
-        output.data.copy_(torch.stack(self.list_values(own)).reshape(output.shape))
+        output.data.copy_(torch.stack(self.list_values(own, shift_gathered)).reshape(output.shape))
 
     def gather_objects(self, outputs: list[object], own: object) -> None:
         outputs[:] = self.list_values(own)

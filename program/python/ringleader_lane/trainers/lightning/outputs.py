@@ -19,6 +19,7 @@ from .logs import average
 
 # Elements of an array. Each worker gets it in each step, whether a hook reads it or not.
 MAX_OUTPUT = 4096
+MAX_OUTPUTS = 4 * MAX_OUTPUT  # elements of all outputs of a step, if it has several processes
 UNSENT = ""  # in place of the JSON of a value
 # JSON of the values that a hook may test with "is", which no placeholder can notice.
 SINGLETONS = {"null", "true", "false"}
@@ -66,14 +67,31 @@ def list_numbers(outputs: Mapping[str, Any]) -> dict[str, torch.Tensor | float |
     return {name: value if is_number(value) else None for name, value in outputs.items()}
 
 
+def count_elements(value: object, limit: float) -> int:
+    """Counts the elements of a simplified value, and stops once they exceed a limit."""
+    if not isinstance(value, (dict, list, tuple)):
+        return int(math.prod(getattr(value, "shape", ())))
+    count = 0
+    for part in value.values() if isinstance(value, dict) else value:
+        count += count_elements(part, limit - count)
+        if count > limit:
+            break
+    return count
+
+
 def encode_values(outputs: Mapping[str, object], state: HookState) -> dict[str, str]:
     """Returns JSON for each output that a mean over the shards would change."""
     codec = OutputCodec(state.adapter.find_device())
     values = {name: UNSENT for name, value in outputs.items() if not is_float(value)}
+    # In a single process, a hook can use each example's predictions. Among several, they differ.
+    room = MAX_OUTPUTS if state.adapter.batches.processes > 1 else math.inf
     for name in values:
         with contextlib.suppress(Unstorable):
             simplified = simplify_value(outputs[name], state.tracker.known)
-            values[name] = json.dumps(codec.encode(simplified, name))
+            size = count_elements(simplified, room)
+            if size <= room:
+                values[name] = json.dumps(codec.encode(simplified, name))
+                room = max(room - size, 1)  # None and flags always fit
     return values
 
 
@@ -131,6 +149,9 @@ def merge_output(name: str, reports: list[ShardReport], state: HookState) -> obj
     if all(number is not None for number in numbers):
         return average(numbers, [report["examples"] for report in reports])
     if UNSENT in texts:
-        reason = f"has more than {MAX_OUTPUT} elements, or a type that the job cannot pass on"
+        reason = (
+            f"has more than {MAX_OUTPUT} elements in an array, more than {MAX_OUTPUTS} with the "
+            "other outputs, or a type that the job cannot pass on"
+        )
         return MissingOutput(name, reason, state)
     return MissingOutput(name, "differs between the shards", state)
