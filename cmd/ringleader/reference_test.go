@@ -58,6 +58,13 @@ func TestReferenceOfCommands(t *testing.T) {
 	t.Setenv("RINGLEADER_COORDINATORS", "")
 	const flagTable, sharedFrom = "\n| flag | meaning |\n|---|---|\n", 4
 	commands := slices.DeleteFunc(listCommands(newRoot())[1:], func(c *cobra.Command) bool { return c.Hidden || c.Parent().Hidden })
+	var tools []*cobra.Command // with which people test Ringleader itself
+	for _, cmd := range commands {
+		if slices.Contains([]string{"bench", "chaos", "reproduce"}, wordsOf(cmd)[0]) {
+			tools = append(tools, cmd)
+		}
+	}
+	commands = slices.DeleteFunc(commands, func(c *cobra.Command) bool { return slices.Contains(tools, c) })
 	uses := map[string]int{}
 	for _, cmd := range commands {
 		for _, f := range listShownFlags(cmd) {
@@ -103,53 +110,36 @@ func TestReferenceOfCommands(t *testing.T) {
 			fmt.Fprintf(&page, "\nShared flags: %s.\n", strings.Join(shared, ", "))
 		}
 	}
+	page.WriteString("\n## Benchmarks and tests\n\nRun these commands with `--help` to see their flags.\n\n| command | purpose |\n|---|---|\n")
+	for _, cmd := range tools {
+		if !cmd.HasSubCommands() {
+			fmt.Fprintf(&page, "| `%s` | %s |\n", strings.Join(wordsOf(cmd), " "), toMarkdown(cmd.Short))
+		}
+	}
 	checkGenerated(t, "../../docs/reference/commands.md", page.String())
 }
 
-// apiNode has the fields of those objects of OpenAPI that the reference shows.
-type apiNode struct {
-	Ref                            string `json:"$ref"`
-	Name, In, Summary, Description string
-	Type                           string
-	Enum                           []any
-	Default                        any
-	Schema, Items, RequestBody     *apiNode
-	Parameters                     []apiNode
-	Content, Responses, Properties map[string]apiNode
+// apiOperation has the fields of an operation of OpenAPI that the reference shows.
+type apiOperation struct {
+	Summary, Description string
+	Parameters           []struct{ Name, In string }
 }
 
-func (n *apiNode) formatType() string {
-	switch name, isRef := strings.CutPrefix(n.Ref, "#/components/schemas/"); {
-	case isRef:
-		return fmt.Sprintf("[%s](#%s)", name, strings.ToLower(name))
-	case n.Items != nil:
-		return "list of " + n.Items.formatType()
-	case len(n.Enum) > 0:
-		return "`" + strings.Join(strings.Fields(strings.Trim(fmt.Sprint(n.Enum), "[]")), "`, `") + "`"
-	case n.Default != nil:
-		return fmt.Sprintf("%s, default %v", n.Type, n.Default)
-	}
-	return n.Type
-}
-
-func (n *apiNode) formatContent() string {
-	var kinds []string
-	for _, media := range slices.Sorted(maps.Keys(n.Content)) {
-		if s := n.Content[media].Schema; s != nil && s.Ref != "" {
-			kinds = append(kinds, s.formatType())
-		} else {
-			kinds = append(kinds, "`"+media+"`")
+func (o apiOperation) formatQuery() string {
+	var names []string
+	for _, p := range o.Parameters {
+		if p.In == "query" {
+			names = append(names, "`"+p.Name+"`")
 		}
 	}
-	return strings.Join(kinds, " or ")
+	return strings.Join(names, ", ")
 }
 
 func TestReferenceOfHTTP(t *testing.T) {
 	text, err := os.ReadFile("../../gateway/openapi.json")
 	noError(t, err)
 	var api struct {
-		Paths      map[string]map[string]apiNode
-		Components struct{ Schemas map[string]apiNode }
+		Paths map[string]map[string]apiOperation
 	}
 	noError(t, json.Unmarshal(text, &api))
 	const file = "../../docs/reference/http.md"
@@ -158,42 +148,11 @@ func TestReferenceOfHTTP(t *testing.T) {
 	introduction, _, _ := strings.Cut(string(present), "## Paths\n")
 	var page strings.Builder
 	fmt.Fprintf(&page, "%s## Paths\n\n<!-- The rest of this page is generated from gateway/openapi.json by: %s -->\n", introduction, updateCommand)
-	addItem := func(name, kind, description string) {
-		if kind != "" {
-			name += " (" + kind + ")"
-		}
-		fmt.Fprintln(&page, strings.TrimSuffix("* "+name+": "+toMarkdown(description), ": "))
-	}
+	page.WriteString("\n| request | purpose | query parameters |\n|---|---|---|\n")
 	for _, path := range slices.Sorted(maps.Keys(api.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(api.Paths[path])) {
 			o := api.Paths[path][method]
-			fmt.Fprintf(&page, "\n### `%s %s`\n\n%s\n\n", strings.ToUpper(method), path, toMarkdown(o.Summary+". "+o.Description))
-			for _, p := range o.Parameters {
-				addItem(p.In+" `"+p.Name+"`", p.Schema.formatType(), p.Description)
-			}
-			if o.RequestBody != nil {
-				addItem("body", o.RequestBody.formatContent(), o.RequestBody.Description)
-			}
-			for _, code := range slices.Sorted(maps.Keys(o.Responses)) {
-				if r := o.Responses[code]; r.Ref == "" {
-					addItem("status "+code, r.formatContent(), r.Description)
-				}
-			}
-		}
-	}
-	page.WriteString("\n## Documents\n")
-	for _, name := range slices.Sorted(maps.Keys(api.Components.Schemas)) {
-		s := api.Components.Schemas[name]
-		fmt.Fprintf(&page, "\n### %s\n", name)
-		if s.Description != "" {
-			fmt.Fprintf(&page, "\n%s\n", toMarkdown(s.Description))
-		}
-		if len(s.Properties) > 0 {
-			page.WriteString("\n")
-		}
-		for _, field := range slices.Sorted(maps.Keys(s.Properties)) {
-			p := s.Properties[field]
-			addItem("`"+field+"`", p.formatType(), p.Description)
+			fmt.Fprintf(&page, "| `%s %s` | %s | %s |\n", strings.ToUpper(method), path, toMarkdown(o.Summary+". "+o.Description), o.formatQuery())
 		}
 	}
 	checkGenerated(t, file, page.String())
