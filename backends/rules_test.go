@@ -70,7 +70,7 @@ func TestRareSequences(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		for _, seed := range []uint64{5338, 6194, 35643, 68233, 86958} {
 			s := runmodel.Draw(seed, runmodel.Release08)
-			s.Actions = slices.DeleteFunc(s.Actions, runmodel.Action.Prunes) // they could hide the faults
+			s.Actions = slices.DeleteFunc(s.Actions, runmodel.Action.Prunes) // they could hide it
 			if v := runmodel.Check(newWorld(t, shared, s.Kind), s); v != nil {
 				t.Errorf("seed %d: %v\n%v", seed, v, s)
 			}

@@ -32,7 +32,7 @@ func (x *Index) readRuns(ctx context.Context) error {
 	reading.SetLimit(readers)
 	for i, o := range objects {
 		reading.Go(func() error {
-			file, _ := checkpoints.ReadObject(ctx, x.Store, o.Name, maxFile) // its next reader reports it
+			file, _ := checkpoints.ReadObject(ctx, x.Store, o.Name, maxFile) // ReadRun reports it
 			if events, _ := decodeFile(file); len(events) > 0 {
 				runs[i] = events[0].run
 			}

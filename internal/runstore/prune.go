@@ -17,7 +17,7 @@ import (
 // A checkpoint loses its manifest first and its origin last, and a run loses its final checkpoint
 // last, so whatever is left still shows to which completed run it belongs.
 type Pruning struct {
-	Checkpoints []OldCheckpoint // of the runs that go, and of unknown runs, in the order of deletion
+	Checkpoints []OldCheckpoint // of old and of unknown runs, in the order of deletion
 
 	store    checkpoints.Store
 	oldRuns  []*Run // the oldest first

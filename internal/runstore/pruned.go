@@ -12,8 +12,8 @@ import (
 )
 
 // A run that has lost its final checkpoint looks unfinished if one of its checkpoints was spared,
-// and no later pruning would take that one. So the file checkpoints.PrunedName lists such runs. Even
-// if its list is empty, the file shows that the store has lost runs.
+// and no later pruning would take that one. So the file checkpoints.PrunedName lists such runs.
+// Even if its list is empty, the file shows that the store has lost runs.
 
 const maxPrunedBytes = 64 << 20
 
