@@ -55,8 +55,9 @@ class Copy:
     def serve(make: Callable[[], Any], channel: socket.socket) -> None:
         try:
             owner = make()
-            while (received := socket.recv_fds(channel, 1 << 22, 4))[0]:
-                name, request = pickle.loads(received[0])
+            requests = channel.makefile("rb")
+            while (received := socket.recv_fds(channel, 1, 4))[0]:
+                name, request = pickle.load(requests)
                 try:
                     answer = getattr(owner, name)(request, *received[1])
                 except Refused as error:
@@ -68,7 +69,8 @@ class Copy:
             os._exit(0)
 
     def call(self, name: str, request: Any, *files: Any) -> Any:
-        socket.send_fds(self.socket, [pickle.dumps((name, request))], [f.fileno() for f in files])
+        socket.send_fds(self.socket, [b"."], [f.fileno() for f in files])
+        self.socket.sendall(pickle.dumps((name, request)))
         if isinstance(answer := pickle.load(self.answers), Exception):
             raise answer
         return answer
