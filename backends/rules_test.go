@@ -1,10 +1,10 @@
 package backends_test
 
 import (
-	"slices"
 	"flag"
 	"regexp"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 
