@@ -68,13 +68,19 @@ func (a *addition) chooseDailyLogs(ctx context.Context, g *growth) (paths []stri
 	}
 	var names, undated, changed, overlapping []string
 	hasLaterDay := false
+	cutDay := formatDayNumber(a.old.CutMS / dayMS)
 	for _, entry := range entries {
 		name := entry.Name()
 		day, isDated := findDay(name)
 		if !isDated && !isHidden(name) {
 			undated = append(undated, name)
 		}
-		if !isDated || day < g.logs.From || day > a.Until {
+		if !isDated || day > a.Until {
+			continue
+		}
+		// The import may have missed a whole day, whose rows then cannot count twice.
+		isGap := imported != nil && day >= cutDay && !imported.has(day)
+		if day < g.logs.From && !isGap {
 			continue
 		}
 		path := filepath.Join(a.DailyLogs, name)

@@ -95,6 +95,20 @@ func TestFirstNightBeginsWhereTheDataEnds(t *testing.T) {
 	s.mustAdd(t, "", night).expectNote(t, "have changed since they were added, and are read again: "+nameDay(30))
 }
 
+func TestFirstNightFillsAGapAfterTheCut(t *testing.T) {
+	slowtest.Mark(t)
+	logs := t.TempDir()
+	for day := 26; day <= 30; day++ {
+		if err := os.WriteFile(filepath.Join(logs, nameDay(day)+".csv"), []byte(shopHeader+shopRows(day, day+1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	options := shopOptions(t, shopRows(0, 27)+shopRows(28, 30))
+	options.Cut = nameDay(25)
+	s := importShop(t, options).mustAdd(t, "", importer.AddOptions{DailyLogs: logs, Until: nameDay(30)})
+	s.expectNote(t, "logs: 3 to add: "+nameDay(27)+".csv "+nameDay(29))
+}
+
 func TestDroppedInterestsAreNoted(t *testing.T) {
 	o := shopOptions(t, shopRows(0, 8))
 	o.Items = put(t, "items.csv", "item,title,shelf\ns1,tea,drinks\ns1,tea,sale\ns2,beer,drinks\ns2,ale,drinks\n")
