@@ -216,3 +216,29 @@ func TestClusterWithoutStoresTakesNoFiles(t *testing.T) {
 	submit := []string{"job", "submit", s.job, "--set=how.store=" + t.TempDir()}
 	s.expectTexts(s.run(append(submit, startCoordinator(t).flags...)...), "not all stored", "--stores")
 }
+
+// TestRegeneratedModule: a module that was up to date is stored, and a fork then generates it anew.
+func TestRegeneratedModule(t *testing.T) {
+	s := newSlowStudy(t)
+	s.write("scripts/train.py", `import pathlib
+import numpy as np
+
+def dataset(config):
+    file, text = pathlib.Path(__file__).with_name("helper.py"), f"SHIFT = {config['shift']}"
+    if file.read_text() != text:
+        file.write_text(text)
+    import helper
+    assert helper.SHIFT == config["shift"]
+    return np.arange(24, dtype=np.float32) + helper.SHIFT
+
+def init(config):
+    return {"w": np.float32([1])}
+
+def gradient(params, batch):
+    error = params["w"] - batch
+    return (error**2).sum() / 2, {"w": error.sum(keepdims=True)}
+`)
+	dir := t.TempDir()
+	s.runIn(dir, "--set=what.program.config.shift=2", "--stop-at=4")
+	s.run("local", "--resume", dir, "--fork", "--set=what.program.config.shift=30", "--dir", t.TempDir(), "--allow-programs", "--lanes=1")
+}

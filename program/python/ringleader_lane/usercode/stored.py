@@ -161,6 +161,8 @@ class StoredFiles:
 
     def serves(self, live: str) -> bool:
         """Tells whether a file must have its stored content at this time."""
+        if live in accesses.written:  # a job with only code has no patch that sees the write
+            return False
         role = self.find_role(live)
         return role in STEADY_ROLES or (bool(role) and self.serves_all())
 
