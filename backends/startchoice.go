@@ -91,6 +91,9 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 	if err == nil {
 		isFork := s.Fork && !start.Continues
 		start.Warnings = append(start.Warnings, o.warnAtStart(ctx, spec.What, DescribeProgram(m), start, isFork)...)
+		if o.Copy != nil && start.URL != "" {
+			start.Warnings = append(start.Warnings, o.Copy.WarnOfIgnoredEdits()...)
+		}
 	}
 	return m, start, o.offerStoredCode(ctx, err, spec.What, s)
 }

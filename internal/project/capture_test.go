@@ -107,3 +107,18 @@ func TestEditsInAMovedProject(t *testing.T) {
 		t.Errorf("got %q", edited)
 	}
 }
+
+func TestIgnoredEditsAreNamed(t *testing.T) {
+	const files = "git init -q; mkdir days; echo 1 | tee days/1.csv a.json gone.json net.py; git add .; echo 1 > live.json"
+	l := describeLoading(t, files, "days/1.csv", "a.json", "gone.json", "live.json", "net.py")
+	l.Listed = []string{l.Directory + "/days"}
+	c, _ := Capture(l)
+	if warnings := c.WarnOfIgnoredEdits(); warnings != nil {
+		t.Errorf("without an edit: got %q", warnings)
+	}
+	run(t, l.Directory, "sh", "-ec", "rm gone.json; echo 2 | tee days/2.csv days/notes.txt a.json live.json net.py")
+	expected := "(changed: " + quoteSome([]string{"a.json", "days/2.csv", "net.py"}) + ")"
+	if got := strings.Join(c.WarnOfIgnoredEdits(), "\n"); !IsWarning(got) || !strings.Contains(got, expected) {
+		t.Errorf("got %q, expected a warning with %s", got, expected)
+	}
+}

@@ -3,6 +3,7 @@ package project
 import (
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -149,4 +150,42 @@ func (c *Copy) ListEditedOnDisk(main string) []string {
 	return c.shortenNames(slices.DeleteFunc(c.listRecorded(), func(name string) bool {
 		return c.findCounterpart(name, &Index{Main: main}, hashFile) == c.hashRecorded(name)
 	}))
+}
+
+// WarnOfIgnoredEdits returns a warning if the copy hides edited or new files from a resumed run.
+// Whoever forks a run after an edit may well mean to train with it.
+func (c *Copy) WarnOfIgnoredEdits() []string {
+	ignored := c.listHiddenNewcomers()
+	for name, role := range c.Roles {
+		if role == roleMain || role == roleMarker {
+			continue
+		}
+		if sum := hashFile(name); sum != "" && sum != c.hashRecorded(name) {
+			ignored = append(ignored, name)
+		}
+	}
+	if len(ignored) == 0 {
+		return nil
+	}
+	slices.Sort(ignored)
+	return []string{fmt.Sprintf("%s from those on disk (changed: %s). The run continues with its stored files; "+
+		"to train with today's, name the job file or pass --no-store-files", filesDiffer, quoteSome(c.shortenNames(ignored)))}
+}
+
+// listHiddenNewcomers returns the files on disk that Listings keeps the program from seeing.
+func (c *Copy) listHiddenNewcomers() (names []string) {
+	for folder, listing := range c.Listings {
+		extensions := map[string]bool{}
+		for _, name := range listing {
+			extensions[path.Ext(name)] = true
+		}
+		entries, _ := os.ReadDir(folder) // a folder that is gone has nothing new
+		for _, e := range entries {
+			name := path.Join(folder, e.Name())
+			if !e.IsDir() && !strings.HasPrefix(e.Name(), ".") && extensions[path.Ext(name)] && c.Roles[name] == "" {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
