@@ -98,15 +98,15 @@ func TestFirstNightBeginsWhereTheDataEnds(t *testing.T) {
 func TestFirstNightFillsAGapAfterTheCut(t *testing.T) {
 	slowtest.Mark(t)
 	logs := t.TempDir()
-	for day := 26; day <= 30; day++ {
+	for _, day := range []int{21, 24, 27, 29, 30} {
 		if err := os.WriteFile(filepath.Join(logs, nameDay(day)+".csv"), []byte(shopHeader+shopRows(day, day+1)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	options := shopOptions(t, shopRows(0, 27)+shopRows(28, 30))
-	options.Cut = nameDay(25)
+	options := shopOptions(t, shopRows(0, 23)+shopRows(26, 30))
+	options.Cut = nameDay(20)
 	s := importShop(t, options).mustAdd(t, "", importer.AddOptions{DailyLogs: logs, Until: nameDay(30)})
-	s.expectNote(t, "logs: 3 to add: "+nameDay(27)+".csv "+nameDay(29))
+	s.expectNote(t, "logs: 3 to add: "+nameDay(24)+".csv "+nameDay(29))
 }
 
 func TestDroppedInterestsAreNoted(t *testing.T) {

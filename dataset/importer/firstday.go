@@ -49,7 +49,8 @@ func (g *growth) findLastDay(ctx context.Context) (last int64, _ activity, _ err
 	last = min(ends[len(ends)-1-wrongClocks], traffic.Span().LastMS/dayMS)
 	// More clocks may be wrong. The real end is a busy day, or the part of a day that follows one.
 	isBusy := func(day int64) bool { return 2*users[day] >= usual }
-	for last > cut && !isBusy(last) && (users[last] == 0 || !isBusy(last-1)) {
+	first := slices.Min(slices.Collect(maps.Keys(users))) // the cut may have followed those clocks
+	for last > first && !isBusy(last) && (users[last] == 0 || !isBusy(last-1)) {
 		last--
 	}
 	return last, users, nil
