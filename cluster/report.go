@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -113,7 +114,9 @@ func (r *run) summarizeJob() {
 				RingTransport: g.RingTransport,
 			})
 	}
-	report.Best = api.DescribeJob(r.job).Best
+	if !runname.GuessesBest(r.job.Spec) {
+		report.Best = api.DescribeJob(r.job).Best
+	}
 	report.Seconds = roundTo(time.Since(r.submitted).Seconds(), 1e3)
 	report.UsersPerS = roundTo(usersPerSecond(report.Trace), 10)
 	if n := len(r.job.Checkpoints); n > 0 {
@@ -163,7 +166,7 @@ func (r *Report) Print(w io.Writer) error {
 			break
 		}
 	}
-	if r.job != nil {
+	if r.job != nil && !runname.GuessesBest(r.job.Spec) {
 		if best := api.DescribeJob(r.job).FormatBest(); best != "" {
 			fmt.Fprintf(w, "best          %s\n", printable.Escape(best))
 		}

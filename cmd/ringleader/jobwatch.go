@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runs"
@@ -114,7 +115,8 @@ const endLimit = 5 * time.Second
 
 // printEnd names the best step of a job that has succeeded, or prints the traceback of its failure.
 func printEnd(ctx context.Context, w io.Writer, cl *client.Client, j *rpcpb.JobInfo) {
-	if best := api.DescribeJob(j).FormatBest(); best != "" && j.State == rpcpb.JobState_JOB_STATE_SUCCEEDED {
+	hasBest := j.State == rpcpb.JobState_JOB_STATE_SUCCEEDED && !runname.GuessesBest(j.Spec)
+	if best := api.DescribeJob(j).FormatBest(); best != "" && hasBest {
 		fmt.Fprintln(w, "best:", printable.Escape(best))
 	}
 	if !runs.HasTraceback(j) {

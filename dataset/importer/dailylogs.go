@@ -68,6 +68,7 @@ func (a *addition) chooseDailyLogs(ctx context.Context, g *growth) (paths []stri
 	}
 	var names, undated, changed, overlapping []string
 	hasLaterDay := false
+	usualUsers := imported.findUsual(a.old.CutMS / dayMS)
 	cutDay := formatDayNumber(a.old.CutMS / dayMS)
 	for _, entry := range entries {
 		name := entry.Name()
@@ -78,8 +79,8 @@ func (a *addition) chooseDailyLogs(ctx context.Context, g *growth) (paths []stri
 		if !isDated || day > a.Until {
 			continue
 		}
-		// The import may have missed a whole day, whose rows then cannot count twice.
-		isGap := imported != nil && day >= cutDay && !imported.has(day)
+		// The import may have missed a day, except for a few rows from around midnight.
+		isGap := imported != nil && day >= cutDay && 10*imported.countUsers(day) < usualUsers
 		if day < g.logs.From && !isGap {
 			continue
 		}
@@ -95,7 +96,7 @@ func (a *addition) chooseDailyLogs(ctx context.Context, g *growth) (paths []stri
 			hasLaterDay = hasLaterDay || day > g.logs.From
 			if before > 0 {
 				changed = append(changed, name)
-			} else if size > 0 && imported.has(day) {
+			} else if size > 0 && imported.countUsers(day) > 0 {
 				overlapping = append(overlapping, name)
 			}
 		}

@@ -77,8 +77,8 @@ func (a activity) findUsual(until int64) int {
 	return 0
 }
 
-// has reports whether anyone has acted on a day, which is a valid date.
-func (a activity) has(date string) bool {
+// countUsers returns how many users have acted on a day, which is a valid date.
+func (a activity) countUsers(date string) int {
 	day, _ := time.Parse(time.DateOnly, date)
-	return a[day.UnixMilli()/dayMS] > 0
+	return a[day.UnixMilli()/dayMS]
 }

@@ -108,3 +108,9 @@ func MayMean(name, checkpoint string) bool {
 	at := place.Of(checkpoint)
 	return at.Within(place.Of(name)) || fits && at.Within(place.Of(n.Run))
 }
+
+// GuessesBest reports whether a job, in canonical form, leaves open which of its steps is the best.
+func GuessesBest(canonical []byte) bool {
+	spec, err := job.FromCanonical(canonical)
+	return err == nil && spec.GuessesBest()
+}
