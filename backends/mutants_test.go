@@ -24,7 +24,7 @@ func TestBrokenRules(t *testing.T) {
 	}{
 		{runmodel.ResultStays, "../internal/runstore/retire.go", "recorded.IsShared() || ", ""},
 		{runmodel.ResultStays, "startchoice.go", "slices.Concat(origin.Kept, best)", "slices.Concat(origin.Kept, best[:0])"},
-		{runmodel.NameMeansOneRun, "../internal/runstore/resolve.go", "isDirectory := n.chooseTrained(q.Name, trained, q.Warn)", "isDirectory := false"},
+		{runmodel.NameMeansOneRun, "../internal/runstore/resolve.go", "isDirectory := n.chooseTrained(ctx, q.Name, trained, q.Warn)", "isDirectory := false"},
 		{runmodel.RepeatContinues, "startstore.go", "c.IsDenied() && isNeeded", "false && isNeeded"},
 		{runmodel.SuccessIsCurrent, "startrule.go", `return now.URL != "" && !isSameSource(was, now)`, "return false"},
 		// A fork takes the checkpoint of another source's run.

@@ -188,9 +188,7 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 		}
 	}
 	cfg.LearnedCoordinators, cfg.LearnCoordinators = recallCoordinators(w.dir, cfg.Coordinators, cfg.Log)
-	if !w.supervised { // the cluster of a local run ends with it
-		cfg.ClusterFile = filepath.Join(w.dir, "cluster.json")
-	}
+	cfg.ClusterFile = filepath.Join(w.dir, "cluster.json")
 	cfg.ID = ringleader.WorkerID(w.id)
 	w.sources = sources.Opener{CacheDir: filepath.Join(cmp.Or(w.cache, w.dir), "data"), Log: cfg.Log,
 		CacheLimit: dataset.CacheLimit{Bytes: w.cacheGiB << 30, Age: w.cacheAge},

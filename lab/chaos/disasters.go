@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -98,6 +99,7 @@ func (i *injector) turnBackCoordinators(ctx context.Context, c *cluster.Cluster,
 		if err != nil {
 			return err
 		}
+		i.beforeRestore = maps.Clone(i.saved)
 		restored := c.Coordinators[int(f.step)%len(c.Coordinators)]
 		if err := coordinator.RestoreDir(c.DataDir(restored.Name), bytes.NewReader(backup)); err != nil {
 			return err
@@ -110,6 +112,20 @@ func (i *injector) turnBackCoordinators(ctx context.Context, c *cluster.Cluster,
 	}
 	for _, p := range c.Coordinators {
 		if _, err := awaitVoter(ctx, c, p); err != nil {
+			return err
+		}
+	}
+	if f.kind == kindRewind && i.beforeRestore[f.spec] != "" {
+		return undoRestore(c)
+	}
+	return nil
+}
+
+// undoRestore does what the manual asks of an operator who returns to a cluster that a restore has
+// replaced. Workers never do that by themselves.
+func undoRestore(c *cluster.Cluster) error {
+	for _, p := range c.Workers {
+		if err := os.RemoveAll(filepath.Join(c.DataDir(p.Name), "cluster.json")); err != nil {
 			return err
 		}
 	}

@@ -45,6 +45,8 @@ type injector struct {
 
 	damaged map[string]bool   // checkpoints that were damaged on purpose
 	saved   map[string]string // by fault: the backup, or the folder of copies, that it returns to
+	// What was saved when the last restore happened.
+	beforeRestore map[string]string
 }
 
 // injection is a fault that was injected, and whose cost is being measured.
