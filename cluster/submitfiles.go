@@ -32,6 +32,17 @@ func (s *Submitter) shareCopy(program *job.Program, files *jobFiles) {
 		files.copy = s.copies[key]
 	} else if s.copies != nil && s.copies[key] == nil {
 		s.copies[key] = files.copy
+	} else if s.copies != nil {
+		s.warnOfSweepEdits(files.copy)
+	}
+}
+
+// warnOfSweepEdits names the files that have changed since a sweep stored them. That may have been
+// an editor, or a child process that generates a file for each job.
+func (s *Submitter) warnOfSweepEdits(files *project.Copy) {
+	if edited := files.ListEditedOnDisk(files.Main); len(edited) > 0 {
+		fmt.Fprintf(s.Warn, "ringleader: warning: all jobs of the sweep use the stored version of %s, which has changed since; "+
+			"if the program generates it for each job, pass --no-store-files\n", printable.QuoteNames(edited))
 	}
 }
 
