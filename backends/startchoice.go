@@ -250,7 +250,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	origin.Key = s.Key
 	origin.Kept = s.listKept(origin, isExplicit)
 	origin.End = nil
-	origin.Files = job.StoredFiles{} // each worker records those of its own job
+	origin.Files = job.StoredFiles{} // the workers fill in this job's stored files
 	start.Origin = &origin
 	if start.URL != "" {
 		start.run = &origin

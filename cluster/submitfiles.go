@@ -113,7 +113,7 @@ func (s *Submitter) submitWithFiles(ctx context.Context, cl *client.Client, requ
 	return j, err
 }
 
-// listEditedSince names the files that differ from those of a job, which may be nil.
+// listEditedSince names the files that differ from a job's stored copy. The job may be nil.
 func listEditedSince(ctx context.Context, cl *client.Client, j *rpcpb.JobInfo, now *project.Copy) ([]string, error) {
 	record := project.DecodeRecord(j.GetStoredFiles())
 	if record.Archive == "" || filepath.Base(record.Archive) == project.ArchiveName(now.Archive().Digest()) {

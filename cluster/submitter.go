@@ -44,7 +44,7 @@ type Submitter struct {
 	Fork         bool // Resume may be of a job with another "what"
 	Retry        bool // continue a job with the same key if it has failed or was cancelled
 	OpenOnWorker bool // do not open the job on this machine
-	NoStoreFiles bool // store no files but those of what.program.project
+	NoStoreFiles bool // store only what.program.project
 
 	sources  map[place.Place]*source
 	projects map[job.Program]uploadedProject // by the fields that select the files
