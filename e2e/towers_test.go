@@ -22,7 +22,7 @@ func TestTowersOnGroceries(t *testing.T) {
 	var r evaluation.Report
 	noError(t, json.Unmarshal([]byte(mustRun(t, "evaluate", "--checkpoint", dir, "--data", data, "--allow-programs", "--json")), &r))
 	recall := func(name string) float64 { return r.Baselines[name].RecallAt10 }
-	// The baselines need no training, so they have the figures of docs/internals/quality.md.
+	// The baselines need no training, so they have the figures of examples/data/README.md.
 	for name, want := range map[string]float64{"popular": .042, "ease_decayed_90d": .052, "own_repeats": .115, "tifu_knn": .120} {
 		if math.Abs(recall(name)-want) > .0005 {
 			t.Errorf("%s has a Recall@10 of %.4f, want %.3f", name, recall(name), want)

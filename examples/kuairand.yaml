@@ -1,4 +1,4 @@
-# Short videos: KuaiRand-Pure (CC BY-SA 4.0), 27,076 users, 7,472 videos, 1.04 million actions. Results are in docs/internals/quality.md.
+# Short videos: KuaiRand-Pure (CC BY-SA 4.0), 27,076 users, 7,472 videos, 1.04 million actions. Results are in examples/data/README.md.
 #
 # To get the data: https://kuairand.com. The import below reads the form that the GitHub repository
 # wmyh-0416/kuairand-short-video-recommender has at commit 59b6e92272c505b0d90bc6279acc42c9bc575b7a, folder processed: splits/val.parquet

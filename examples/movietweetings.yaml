@@ -1,4 +1,4 @@
-# Film ratings: MovieTweetings (MIT, Simon Dooms), 20,872 users, 9,404 films, 136,771 ratings of 2013. Results are in docs/internals/quality.md.
+# Film ratings: MovieTweetings (MIT, Simon Dooms), 20,872 users, 9,404 films, 136,771 ratings of 2013. Results are in examples/data/README.md.
 #
 # To get the data: latest/ratings.dat of the GitHub repository RodolfoViana/MovieTweetings at commit
 # 8917fd3bf8b8e3c7ca3ae11cd1d1a8b946630e84, and movies.dat at commit 004a80f1b271e900eea5a5e4b8b7ac6111db8095. Then:

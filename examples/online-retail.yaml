@@ -1,5 +1,5 @@
 # A gift wholesaler's invoices: UCI Online Retail (Chen et al. 2012), 4,363 customers, 3,633 products, 399,207 lines. Results are in
-# docs/internals/quality.md.
+# examples/data/README.md.
 #
 # To get the data: data/onlineretail.rda of the GitHub repository allanvc/onlineretail at commit 3a77afe42f2650c54221573f9537e45cde646834,
 # written as onlineretail.csv.gz by R's write.csv, in UTC. Then:

@@ -1,5 +1,5 @@
 # PinnerFormer on a year of groceries, small enough for two CPU cores. The demo trains this job with fewer steps.
-# "ringleader job init" prints a job file that explains every field. Results are in docs/internals/quality.md.
+# "ringleader job init" prints a job file that explains every field. Results are in examples/data/README.md.
 name: retail
 
 what: # determines the bits of the result

@@ -1,4 +1,4 @@
-# SASRec on the demo's data. "ringleader demo" imports them; docs/internals/quality.md has the result.
+# SASRec on the demo's data. "ringleader demo" imports them; examples/data/README.md has the result.
 name: sasrec
 what:
   data: ../../demo-run/data
