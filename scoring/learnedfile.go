@@ -23,7 +23,7 @@ func (n *Network) listLayers() []layer {
 	return slices.Concat(layers, []layer{n.Types.slotLine(), n.Types.markLayer()})
 }
 
-// listTensors returns the tensors of the file. docs/reference/recommender.md describes them.
+// listTensors returns the tensors of the file. DESIGN.md describes them.
 func (l *Learned) listTensors() []safetensors.Tensor {
 	items, related := len(l.popular), len(l.relations.items)
 	all := []safetensors.Tensor{{Name: relatedItemsName, Shape: []int{related}, Data: safetensors.Int64s(convert[int64](l.relations.items))}}
