@@ -35,7 +35,7 @@ func (c *Coordinator) adaptElections() {
 		if leader, _ := c.raft.LeaderWithID(); leader != "" || len(c.members()) == 0 {
 			without = 0
 		} else if without += every; without%leaderless == 0 && write >= slowWrite {
-			c.cfg.Log.Warn("there is no leader, and the disk is slow",
+			c.cfg.Log.Warn("there is no leader, and the disk is slow; elections wait for durable writes, so put --data-dir on a faster disk",
 				"directory", c.cfg.Dir, "durable write", write.Round(time.Millisecond))
 		}
 		c.setElectionTimeout(electionTimeout(c.cfg.Raft.Election, write, without))

@@ -32,7 +32,8 @@ func fitToData(
 	what, m := c.Job.What, data.Meta()
 	f := &fitted{Checkpoint: c, params: c.State.Params, trainedUntilMS: m.CutMS}
 	if data.LacksEntries() {
-		printNotes(warn, "this copy of the data set lacks "+dataset.GrowthDir+"/"+dataset.EnteredName+", so the score does not know when items entered the catalogue")
+		printNotes(warn, "this copy of the data set lacks "+dataset.GrowthDir+"/"+dataset.EnteredName+
+			", so the score does not know when items entered the catalogue; use a complete copy")
 	}
 	if m.IsData(what.DataDigest) {
 		return f, nil

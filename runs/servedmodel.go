@@ -232,7 +232,8 @@ func (s *modelSource) addScore(ctx context.Context, f *fitted, m *server.Model, 
 		if err = fmt.Errorf("--embeddings %s: %w", s.embeddings, err); isFirst {
 			return backends.WithStoreCode(err)
 		}
-		fmt.Fprintf(s.warn, "ringleader: note: the server computes the items and the score itself: %v\n", err)
+		fmt.Fprintf(s.warn, "ringleader: note: the server computes the items and the score itself: %v; "+
+			"to avoid that, run embed before you switch the model or the data set\n", err)
 	}
 	switch {
 	case choice.towersOnly || m.Terms != nil || m.Learned != nil:

@@ -113,8 +113,9 @@ func (f *fitted) rewindVectors(sample *dataset.Dataset, warn io.Writer) func(con
 	return func(ctx context.Context, asOfMS int64) (map[int32][]float32, error) {
 		rows, err := importer.RewindVectors(ctx, sample.Whole(), f.trainedUntilMS, asOfMS)
 		if errors.Is(err, checkpoints.ErrNotExist) { // a copy for training needs no growth/
-			fmt.Fprintf(warn, "ringleader: note: the vectors of new items know the days that choose the terms, "+
-				"so the trend may get too little weight: %v\n", err)
+			fmt.Fprintf(warn, "ringleader: note: this copy of the data set lacks files of its folder %s, so the terms are tuned "+
+				"with item vectors that were computed from the same days, and the trend may get too little weight; "+
+				"use a complete copy: %v\n", dataset.GrowthDir, err)
 			return nil, nil
 		}
 		return rows, backends.WithStoreCode(err)
@@ -135,7 +136,7 @@ func (f *fitted) chooseTerms(ctx context.Context, opener backends.Opener, o eval
 			effect = "so the trend of the last hours outweighs the towers unless they clearly add to it"
 		}
 		fmt.Fprintf(warn, "ringleader: note: the terms of the score are chosen on days that the model was trained on, %s; "+
-			"this does not affect the learned score\n", effect)
+			"this does not affect the learned score. If you rank with the terms, run `ringleader checkpoint choose-terms`\n", effect)
 	}
 	return terms, err
 }

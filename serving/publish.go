@@ -43,7 +43,8 @@ func (x *export) publishGeneration(ctx context.Context, m *Manifest) (bool, erro
 	case err != nil:
 		return false, err
 	case x.isOlderThan(current):
-		x.Note(fmt.Sprintf("%s still names the later generation %s", ManifestName, current.Generation))
+		x.Note(fmt.Sprintf("%s still names the later generation %s, because --as-of is earlier; the new files are stored beside it",
+			ManifestName, current.Generation))
 		return false, nil
 	}
 	return true, x.putManifest(ctx, ManifestName, m, false)

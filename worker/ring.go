@@ -122,7 +122,8 @@ func (g *generation) openLinks(
 		return nil, nil, err
 	}
 	if grpclink.Path(next) == "stream" && !g.assign.RingGrpc {
-		g.agent.cfg.Log.Warn("no bulk connection opens to the next member, so gradients take the slower gRPC stream",
+		g.agent.cfg.Log.Warn("no bulk connection opens to the next member, so gradients take the slower gRPC stream; "+
+			"check any proxy or firewall between the two workers",
 			"job", g.assign.JobId, "address", g.assign.Members[to].Address)
 	}
 	g.outgoing[level] = g.agent.cfg.Metrics.countLink(next)

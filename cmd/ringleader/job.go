@@ -42,7 +42,8 @@ func resumeJob(cl *client.Client, ctx context.Context, id string) (*rpcpb.JobInf
 	after, err := cl.Control(ctx, id, rpcpb.JobAction_JOB_ACTION_RESUME)
 	isSame := func(a, b *rpcpb.Event) bool { return a.String() == b.String() }
 	if err == nil && slices.EqualFunc(before.Events, after.Events, isSame) {
-		fmt.Fprintf(stderr, "ringleader: warning: nothing has changed: job %s is not paused, and this call does not move it to another numerics class\n", after.Id)
+		fmt.Fprintf(stderr, "ringleader: warning: nothing has changed: job %s is not paused, and this call does not move it "+
+			"to another numerics class; if it waits, `ringleader job show` says why\n", after.Id)
 	}
 	return after, err
 }

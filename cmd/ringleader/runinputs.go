@@ -19,7 +19,8 @@ func compareStoredFiles(ctx context.Context, c *backends.Checkpoint, script stri
 		return notes
 	}
 	if edited := files.ListEditedOnDisk(script); len(edited) > 0 {
-		notes = append(notes, "the model was trained with other content in "+printable.QuoteNames(edited))
+		notes = append(notes, "the model was trained with other content in "+printable.QuoteNames(edited)+
+			"; to train with the edits, use another --dir without --resume")
 	}
 	return notes
 }

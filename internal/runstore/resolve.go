@@ -128,7 +128,8 @@ func (n *Named) chooseOfJob(j *rpcpb.JobInfo) {
 func (n *Named) chooseNested(warn io.Writer) {
 	n.Checkpoints = n.catalog.Listed
 	if i := slices.IndexFunc(n.Checkpoints, isCommitted); i >= 0 {
-		warnf(warn, "%s has no checkpoint of its own, so it stands for those below it; the newest is %s", n.Store.URL(), n.Checkpoints[i].Dir)
+		warnf(warn, "%s has no checkpoint of its own, so it stands for those below it; the newest is %s"+adviseNaming,
+			n.Store.URL(), n.Checkpoints[i].Dir)
 	}
 }
 
@@ -138,19 +139,22 @@ func (n *Named) chooseTrained(ctx context.Context, runURL string, trained []Trai
 	for i, t := range trained {
 		run := t.FindIn(n.catalog)
 		if t.OnlyNumber && run == nil && !mayBePruned(ctx, n.Store) {
-			warnf(warn, "no checkpoint records the run of %s, so the directory stands for its store", runURL)
+			warnf(warn, "no checkpoint records the run of %s, so the directory stands for its store"+adviseNaming, runURL)
 			return false
 		}
 		if run == nil {
 			continue
 		}
 		if i > 0 {
-			warnf(warn, "the last run of %s has no checkpoint, so the directory stands for its earlier run %d", runURL, run.Number())
+			warnf(warn, "the last run of %s has no checkpoint, so the directory stands for its earlier run %d"+adviseNaming,
+				runURL, run.Number())
 		} else if t.Origin.Run == 0 && len(n.catalog.Runs) > 1 {
-			warnf(warn, "%s does not record its run, and stands for run %d of the %d in its store", runURL, run.Number(), len(n.catalog.Runs))
+			warnf(warn, "%s does not record its run, and stands for run %d of the %d in its store"+adviseNaming,
+				runURL, run.Number(), len(n.catalog.Runs))
 		}
 		if step := run.Newest().Step; step < t.resultStep() {
-			warnf(warn, "%s has ended at step %d, but its run now has only step %d", runURL, t.resultStep(), step)
+			warnf(warn, "%s has ended at step %d, but its run now has only step %d; a later checkpoint is missing or damaged",
+				runURL, t.resultStep(), step)
 		}
 		n.setRun(run)
 		return true
@@ -174,12 +178,16 @@ func (n *Named) chooseOfStore(isOwnStore bool, warn io.Writer) {
 	latest := n.catalog.Runs[0]
 	isTied := slices.ContainsFunc(n.catalog.Checkpoints, func(c Checkpoint) bool { return c.Step == chosen.Step && c.Dir != chosen.Dir })
 	if latest != n.Run {
-		warnf(warn, "%s stands for %s, which is of an earlier run; the latest run has %s, and has not completed",
+		warnf(warn, "%s stands for %s, which is of an earlier run; the latest run has %s, and has not completed"+adviseNaming,
 			n.Store.URL(), chosen.Dir, latest.Newest().Dir)
 	} else if isTied && !n.Run.IsComplete() {
-		warnf(warn, "%s has checkpoints of several runs at step %d, and stands for %s", n.Store.URL(), chosen.Step, chosen.Dir)
+		warnf(warn, "%s has checkpoints of several runs at step %d, and stands for %s"+adviseNaming,
+			n.Store.URL(), chosen.Step, chosen.Dir)
 	}
 }
+
+// adviseNaming ends a warning about a name that may not mean the checkpoint that the user expects.
+const adviseNaming = "; to use a different checkpoint, name one from `ringleader checkpoint list`"
 
 func warnf(w io.Writer, format string, args ...any) {
 	fmt.Fprintln(cmp.Or(w, io.Discard), "ringleader: warning:", printable.Escape(fmt.Sprintf(format, args...)))
