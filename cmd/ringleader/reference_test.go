@@ -60,7 +60,7 @@ func TestReferenceOfCommands(t *testing.T) {
 	commands := slices.DeleteFunc(listCommands(newRoot())[1:], func(c *cobra.Command) bool { return c.Hidden || c.Parent().Hidden })
 	var tools []*cobra.Command // with which people test Ringleader itself
 	for _, cmd := range commands {
-		if slices.Contains([]string{"bench", "chaos", "reproduce"}, wordsOf(cmd)[0]) {
+		if slices.Contains([]string{"bench", "chaos", "faults", "reproduce"}, wordsOf(cmd)[0]) {
 			tools = append(tools, cmd)
 		}
 	}
@@ -82,9 +82,11 @@ func TestReferenceOfCommands(t *testing.T) {
 			page.WriteString(row)
 		}
 	}
+	importRows := map[string]bool{} // "data add" shares most of them
 	for _, cmd := range commands {
 		words := wordsOf(cmd)
-		fmt.Fprintf(&page, "\n#%s %s\n\n", strings.Repeat("#", len(words)), strings.Join(words, " "))
+		name := strings.Join(words, " ")
+		fmt.Fprintf(&page, "\n#%s %s\n\n", strings.Repeat("#", len(words)), name)
 		if strings.Contains(cmd.Use, " ") {
 			fmt.Fprintf(&page, "`%s %s`: ", cmd.Parent().CommandPath(), cmd.Use)
 		}
@@ -96,15 +98,23 @@ func TestReferenceOfCommands(t *testing.T) {
 				fmt.Fprintf(&page, "\n%s\n", toMarkdown(p))
 			}
 		}
-		var shared []string
+		var shared, imported []string
 		head := flagTable
 		for _, f := range listShownFlags(cmd) {
 			if row := formatFlagRow(f); uses[row] >= sharedFrom {
 				shared = append(shared, "`--"+f.Name+"`")
+			} else if name == "data add" && importRows[row] {
+				imported = append(imported, "`--"+f.Name+"`")
 			} else {
 				page.WriteString(head + row)
 				head = ""
+				if name == "data import" {
+					importRows[row] = true
+				}
 			}
+		}
+		if len(imported) > 0 {
+			fmt.Fprintf(&page, "\nAs for [data import](#data-import): %s.\n", strings.Join(imported, ", "))
 		}
 		if len(shared) > 0 {
 			fmt.Fprintf(&page, "\nShared flags: %s.\n", strings.Join(shared, ", "))

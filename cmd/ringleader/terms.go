@@ -17,13 +17,16 @@ func checkpointChooseTerms() *cobra.Command {
 		Use:   "choose-terms RUN",
 		Short: "Choose the weights of the score's terms, and store them with a model",
 		Long: `
-A model that was trained up to the last action has seen all days on which the weights
-could be chosen, and trends would get too little weight. So the previous model scores
-the days after its own training, for all users. The weights are fitted on the last 14 days,
-including those that were stored with that model. A user counts once for each time that it was scored.
+The weights must be tuned on days that the model has not seen, or trends get too little
+weight. A new model has seen every day, so the previous model stands in for it, and
+scores the days since its own training for all users.
 
-embed writes the stored weights, and serve and evaluate then rank with them in place of
-the learned score, which needs no such step.`,
+The command combines these results with those that were stored with the previous model,
+and fits the weights on the last 14 days. A user who was scored several times counts
+each time.
+
+embed writes the stored weights, and serve and evaluate then rank with them in place
+of the learned score, which needs no such step.`,
 		Example: "  ringleader checkpoint choose-terms run-0302 --data shop-0302",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Checkpoint = args[0]
