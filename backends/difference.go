@@ -29,6 +29,10 @@ func (o Opener) compareProgram(ctx context.Context, now job.Program, c *Checkpoi
 	if edited := jobdiff.NameEdited(now, c.Job.What.Program); edited != "" {
 		return fmt.Errorf("it was trained with other code (changed: %s); want the same files, %s", edited, orFork)
 	}
+	if was := c.Job.What.Program.Corrections; now.Numerics != "" && now.Corrections != was {
+		return fmt.Errorf("it was trained with what.program.corrections %q, and this job has %q; expected the same, %s",
+			was, now.Corrections, orFork)
+	}
 	if !program.SameData(now.DataSample, c.Job.What.Program.DataSample) {
 		return fmt.Errorf("the examples of %s differ from those with which it was trained; want the same data, %s",
 			filepath.Base(now.File), orFork)

@@ -55,6 +55,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if options.What.Program.Host, err = o.chooseOwnHost(ctx, *w); err != nil {
 		return nil, err
 	}
+	if options.What.Program.Corrections, err = o.ChooseCorrections(ctx, w.Program, o.Resumed); err != nil {
+		return nil, err
+	}
 	origin, step, err := o.openOrigin(ctx, w)
 	if err != nil {
 		return nil, fmt.Errorf("--resume %s: %w", o.Resumed, err)
@@ -94,6 +97,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
 		w.Program.DataSample, w.Program.StreamVersion = p.DataSample, p.StreamVersion()
 		w.Program.Host = options.What.Program.Host
+		w.Program.Corrections = p.Corrections()
 		if w.HasUnappliedISA() {
 			p.Notes = append(p.Notes, nativeHostNote)
 		}

@@ -77,6 +77,7 @@ func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest,
 	}
 	o.avoidOwnResult(ctx, &spec.What, s)
 	o.NativeHost = o.NativeHost || s.hasNativeHost()
+	o.Predecessors = slices.Concat(o.Predecessors, s.listPrograms())
 	m, err := o.openAsContinuation(ctx, spec, s)
 	if m == nil && err == nil {
 		if err = r.Missing; err == nil {

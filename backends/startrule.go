@@ -270,6 +270,8 @@ func (s *situation) nameChange(w job.What, c *storedCheckpoint) string {
 		return strings.Join(changed, ", ")
 	case w.Digest() != c.digest:
 		return "the version of ringleader"
+	case now.Corrections != was.Corrections:
+		return "what.program.corrections"
 	case !program.SameData(now.DataSample, was.DataSample):
 		return "the program's examples"
 	case c.ofAttempt: // like --resume, it survives an upgrade of packages

@@ -25,7 +25,7 @@ func (s *Submitter) needsNativeHost(ctx context.Context, key string, w job.What)
 }
 
 // mayMissRun tells whether a new job's store may have a run that only workers can see. That run
-// would decide what.program.host.
+// would decide what.program.host and what.program.corrections.
 func (s *Submitter) mayMissRun(ctx context.Context, key string, spec job.Spec) bool {
 	return IsNamed(spec.How.Store) && !s.mayContinue(ctx, spec) && s.findJob(ctx, key) == nil
 }

@@ -205,6 +205,7 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 	impatient.Impatient = true
 	impatient.Copy, impatient.StoresFiles = files.copy, !s.NoStoreFiles
 	impatient.NativeHost = s.Opener.NativeHost || s.needsNativeHost(ctx, key, spec.What)
+	s.limitCorrections(ctx, &impatient, key, spec.What)
 	m, from, err := impatient.OpenAtStart(ctx, &spec, r, s.Warn)
 	if opened := backends.DescribeProgram(m); opened != nil {
 		files.copy = opened.Copy
@@ -243,7 +244,8 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 		// Only a worker writes to the store. And a retry has the parts of the first submission.
 		return s.leaveToWorker(ctx, unopened)
 	}
-	if spec.What.Program.Host != unopened.What.Program.Host && s.mayMissRun(ctx, key, spec) {
+	now, was := &spec.What.Program, &unopened.What.Program
+	if (now.Host != was.Host || now.Corrections != was.Corrections) && s.mayMissRun(ctx, key, spec) {
 		return s.leaveToWorker(ctx, unopened)
 	}
 	request, err := NewSubmission(ctx, s.Opener, spec, from.Resume)

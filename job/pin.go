@@ -18,6 +18,8 @@ type PinRequest struct {
 	// NativeHost says that the leader is too old to record Pin.Host.
 	NativeHost bool
 	Files      StoredFiles // that the submitter has stored
+	// Uncorrected says that the leader is too old to record Pin.Corrections.
+	Uncorrected bool
 }
 
 // StartNames identify the run that a command asks for, so that the same command can find it again.
@@ -44,6 +46,7 @@ type Pin struct {
 	StreamVersion   int    // for What.Program
 	GradientVersion int    // for What.Program
 	Host            string // for What.Program
+	Corrections     string // for What.Program
 	HostProbe       string // describes the arithmetic of the machine that has opened a program
 	Start           Start  // for What
 	ResumeURL       string // checkpoint to continue from, or empty

@@ -67,6 +67,9 @@ type Program struct {
 	// Workers of earlier versions may compute wrong gradients for this program, and the field keeps
 	// the job from them. It is not part of the digest.
 	GradientVersion int `yaml:"gradient_version" json:"gradient_version,omitzero"`
+	// The corrections on which the program's result may depend. The field is not part of the
+	// digest.
+	Corrections Corrections `yaml:"corrections" json:"corrections,omitzero"`
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`
@@ -181,6 +184,7 @@ func (c *checker) checkProgram(w *What) {
 		c.addError("what.program.data_sample", "is %q; want no value: submitting the job fills it in", clipText(p.DataSample))
 	}
 	c.checkInt("what.program.gradient_version", int64(p.GradientVersion), 0, InstalledCodeVersion)
+	c.checkCorrections(p.Corrections)
 	c.checkProject(p)
 	if w.HasOwnOptimizer() && w.Mixed == "allow" {
 		c.addError("what.mixed", "is \"allow\" with the optimizer of a program; want refuse, because unlike workers would update to other bits")

@@ -125,7 +125,7 @@ func describeOpening(o *Options) pyproc.OpenRequest {
 		Script: w.Program.Script, Scratch: o.scratch, OwnedByPath: !o.Advise && admitsOwnershipByPath(w),
 		File: w.Program.File, Source: w.Program.Source, Config: w.Program.Config, Seed: seedOf(w), Shards: w.Shards,
 		Device: o.torchDevice(), CustomOptimizer: w.HasOwnOptimizer(), Sparse: w.Program.Sparse, Withheld: o.listWithheld(),
-		Project: w.Program.Project, Files: project.ReadHashes(w.Program.Files),
+		Project: w.Program.Project, Files: project.ReadHashes(w.Program.Files), Corrections: w.Program.Corrections,
 		Plan: pyproc.Plan{
 			Shards: w.Shards, Processes: w.Program.Processes, Best: o.Checkpoint.Best,
 			Batch: w.Shards * w.UsersPerShard, Seed: w.Seed, Shuffle: w.Program.Shuffle, DropLast: w.Program.DropLast,

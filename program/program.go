@@ -23,6 +23,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/pyenv"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
@@ -64,6 +65,8 @@ type Description struct {
 	Outdated string `json:"outdated"`
 	// WithLogs is the Gradient of version 0.7, which also covers all that a trainer logs.
 	WithLogs string `json:"with_logs"`
+	// Relevant has the corrections on which its result may depend, applied or not.
+	Relevant job.Corrections `json:"relevant"`
 	// HostProbe names the CPU, and has hashes of some results of NumPy and PyTorch on it.
 	HostProbe string `json:"host_probe"`
 
@@ -150,7 +153,7 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 	}
 	if err == nil {
 		unread := p.options.loadRecord(ctx)
-		err = p.openPatiently(ctx)
+		err = p.openCorrected(ctx)
 		if err == nil && unread != nil && !SameData(p.DataSample, o.What.Program.DataSample) {
 			p.opener.End()
 			_, err = unix.Munmap(p.first), unread

@@ -97,6 +97,9 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 	if outline.What.Program.Host, err = r.foreseeHost(ctx, outline.What, trained); err != nil {
 		return err
 	}
+	if outline.What.Program.Corrections, err = r.foreseeCorrections(ctx, outline.What.Program, trained); err != nil {
+		return err
+	}
 	driver, derived, err := r.startDriver(ctx, outline, os.Stdout, resumes)
 	if err != nil {
 		return err
@@ -227,6 +230,19 @@ func (r *runFlags) foreseeHost(ctx context.Context, w job.What, trained *backend
 		runs = append(runs, r.local.Resume)
 	}
 	return opener.ChooseHost(ctx, w, runs...)
+}
+
+// foreseeCorrections is foreseeHost for what.program.corrections.
+func (r *runFlags) foreseeCorrections(ctx context.Context, p job.Program, trained *backends.Checkpoint) (job.Corrections, error) {
+	if trained != nil {
+		return trained.Job.What.Program.Corrections, nil
+	}
+	choosing := opener
+	choosing.Forks = r.local.Fork
+	if attempt := backends.ReadAttempt(r.local.Dir); attempt != nil { // it may have no checkpoint
+		choosing.Predecessors = []job.Program{attempt.What.Program}
+	}
+	return choosing.ChooseCorrections(ctx, p, r.local.Dir, r.local.Resume, r.findAssignedStore())
 }
 
 func (r *runFlags) parseJob(derived program.Derived) error {

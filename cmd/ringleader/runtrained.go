@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -48,6 +49,15 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	}
 	resuming := opener
 	resuming.Resumed, l.Job.What.Start = c.URL, job.Start{}
+	edited := l.Job.What.Program
+	text, err := os.ReadFile(edited.File)
+	if err != nil {
+		return exitcode.With(exitcode.Input, err)
+	}
+	// An edited script must also hold out the examples that the training did.
+	edited.Source = string(text)
+	edited.Corrections = was.Program.Corrections
+	resuming.Predecessors = []job.Program{edited}
 	m, err := resuming.PinData(ctx, &l.Job)
 	if err != nil {
 		return err

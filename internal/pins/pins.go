@@ -25,6 +25,7 @@ func listTexts(w *job.What, p *job.Pin, m *rpcpb.Prepared) []text {
 		{&w.Program.Files, &p.Files, &m.Files, true},
 		{&w.Program.Packages, &p.Packages, &m.Packages, true},
 		{&w.Program.Host, &p.Host, &m.ProgramHost, true},
+		{(*string)(&w.Program.Corrections), &p.Corrections, &m.Corrections, false},
 	}
 }
 

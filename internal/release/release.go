@@ -74,6 +74,7 @@ const (
 	ForgottenJobs   = V012 // ForgottenJob; workers need it for Release.forgotten
 	Pruning         = V012 // JobPruned
 	EndedMoves      = V012 // JobChanged.has_ended
+	Corrections     = V012 // jobs with what.program.corrections
 )
 
 // The features of workers, with the messages and fields of the protocol that they need.

@@ -24,6 +24,7 @@ var settings = []setting{
 	{"how.update", job.UpdateOnDevice, V09},
 	{"what.program.host", job.HostPortable, V011},
 	{"what.program.host", job.HostISA, V011},
+	{"what.program.corrections", "", V012},
 }
 
 // Need is the oldest release that can read a job. The zero Need allows any release.

@@ -1959,6 +1959,7 @@ type Prepared struct {
 	Start           *StartChoice `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                                             // answers a Prepare with start and without pin
 	ProgramHost     string       `protobuf:"bytes,150,opt,name=program_host,json=programHost,proto3" json:"program_host,omitempty"`             // what.program.host
 	HostProbe       string       `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`                   // with pin: as in SubmitJobRequest
+	Corrections     string       `protobuf:"bytes,170,opt,name=corrections,proto3" json:"corrections,omitempty"`                                // what.program.corrections
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2157,6 +2158,13 @@ func (x *Prepared) GetProgramHost() string {
 func (x *Prepared) GetHostProbe() string {
 	if x != nil {
 		return x.HostProbe
+	}
+	return ""
+}
+
+func (x *Prepared) GetCorrections() string {
+	if x != nil {
+		return x.Corrections
 	}
 	return ""
 }
@@ -2476,13 +2484,14 @@ type Prepare struct {
 	Secrets   *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	// The job's store may have an earlier attempt. Without pin, the worker only chooses where the job
 	// starts; resume_url, resume_step and fork then describe the requested origin.
-	Start         *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
-	ResumeStep    int64         `protobuf:"varint,91,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
-	HostProbe     string        `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"` // as in SubmitJobRequest
-	StoredFiles   *StoredFiles  `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
-	RecordsHost   bool          `protobuf:"varint,151,opt,name=records_host,json=recordsHost,proto3" json:"records_host,omitempty"` // the leader knows Prepared.program_host
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Start              *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
+	ResumeStep         int64         `protobuf:"varint,91,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
+	HostProbe          string        `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"` // as in SubmitJobRequest
+	StoredFiles        *StoredFiles  `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
+	RecordsHost        bool          `protobuf:"varint,151,opt,name=records_host,json=recordsHost,proto3" json:"records_host,omitempty"`                      // the leader knows Prepared.program_host
+	RecordsCorrections bool          `protobuf:"varint,170,opt,name=records_corrections,json=recordsCorrections,proto3" json:"records_corrections,omitempty"` // the leader knows Prepared.corrections
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Prepare) Reset() {
@@ -2602,6 +2611,13 @@ func (x *Prepare) GetStoredFiles() *StoredFiles {
 func (x *Prepare) GetRecordsHost() bool {
 	if x != nil {
 		return x.RecordsHost
+	}
+	return false
+}
+
+func (x *Prepare) GetRecordsCorrections() bool {
+	if x != nil {
+		return x.RecordsCorrections
 	}
 	return false
 }
@@ -3867,7 +3883,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xe9\x05\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x8c\x06\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3901,7 +3917,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05start\x18[ \x01(\v2\x1e.ringleader.rpc.v1.StartChoiceR\x05start\x12\"\n" +
 	"\fprogram_host\x18\x96\x01 \x01(\tR\vprogramHost\x12\x1e\n" +
 	"\n" +
-	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\"\xbc\x06\n" +
+	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12!\n" +
+	"\vcorrections\x18\xaa\x01 \x01(\tR\vcorrections\"\xbc\x06\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -3920,7 +3937,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\adismiss\x18d \x01(\v2\x1a.ringleader.rpc.v1.DismissH\x00R\adismiss\x12D\n" +
 	"\fsearch_store\x18\xaa\x01 \x01(\v2\x1e.ringleader.rpc.v1.SearchStoreH\x00R\vsearchStoreB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"\xe6\x03\n" +
+	"\x05Drain\"\x98\x04\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
@@ -3937,7 +3954,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12B\n" +
 	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12\"\n" +
-	"\frecords_host\x18\x97\x01 \x01(\bR\vrecordsHost\"\xb0\x01\n" +
+	"\frecords_host\x18\x97\x01 \x01(\bR\vrecordsHost\x120\n" +
+	"\x13records_corrections\x18\xaa\x01 \x01(\bR\x12recordsCorrections\"\xb0\x01\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +

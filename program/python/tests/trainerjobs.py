@@ -93,6 +93,7 @@ class Job:
             **{"recipe": True, "sparse": False, "shards": plan["shards"], "plan": self.plan},
             **{"withheld": [], "project": "", "files": {}, "script": False},
             "owned_by_path": plan.get("owned_by_path", False),
+            "corrections": plan.get("corrections", ""),
         }
         self.program = program = Program(opening, [])
         self.examples = len(program.data)

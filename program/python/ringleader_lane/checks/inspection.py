@@ -9,6 +9,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, cast
 
+from ..core.corrections import Corrections
 from ..core.dynamo import uses_dynamo
 from ..core.errors import Code
 from ..core.fingerprint import fingerprint
@@ -83,6 +84,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "files": list_read(),
         "data_files": describe_data_files(),
         "host_probe": probe_host(program.device),
+        "relevant": " ".join(sorted(Corrections.relevant)),
     }
     if request["advise"]:
         answer["imports"] = program.modules.list_imports(program.source)

@@ -65,6 +65,7 @@ class Plan(TypedDict):
 class _OpenOptions(TypedDict, total=False):
     plan: Plan
     script: bool  # what.program.script
+    corrections: str  # see corrections.py
     owned_by_path: bool  # see usercode/ownership.py
     scratch: str  # a folder for what a script writes; it may not exist yet
     stream: StreamRequest
@@ -326,6 +327,7 @@ class Description(TypedDict, total=False):
     revised: bool
     hooks: bool
     path_matters: bool
+    relevant: str
     mended: bool
     outdated: str
     with_logs: str

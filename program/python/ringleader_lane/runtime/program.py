@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
-import linecache
 import math
 import os
 import sys
@@ -16,10 +15,12 @@ from typing import TYPE_CHECKING, Any, cast
 
 from ..core.channel import map_memory
 from ..core.copies import offer_to_children
+from ..core.corrections import begin_corrections
 from ..core.errors import MODULE, NotFinite, Refused, list_some, refuse_state
 from ..core.fingerprint import checksum
 from ..core.functions import Functions, Gathered, Loss, read_number
 from ..core.gpu import refuse_shortage
+from ..core.mainfile import compile_main
 from ..core.messages import (
     Evaluated,
     ModelRequest,
@@ -413,6 +414,7 @@ def read_sequences(file: int) -> Sequences:
 
 def load_functions(request: OpenRequest) -> Functions:
     """Runs the program's file. A script runs later, when its trainer is opened."""
+    begin_corrections(request.get("corrections", ""))
     is_script = request.get("script", False)
     functions = Functions(
         run_file(request["file"], "" if is_script else request["source"]), request["seed"]
@@ -422,14 +424,10 @@ def load_functions(request: OpenRequest) -> Functions:
 
 
 def run_file(file: str, source: str) -> types.ModuleType:
-    """Runs the text of a program as a module. Tracebacks show its lines.
-
-    Like a script, it may parse its arguments.
-    """
+    """Runs the text of a program as a module. Like a script, it may parse its arguments."""
     sys.argv = [file]
     module = types.ModuleType(MODULE)
     module.__file__ = file
     sys.modules[MODULE] = module
-    linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
-    exec(compile(source, file, "exec"), module.__dict__)
+    exec(compile_main(file, source), module.__dict__)
     return module

@@ -6,7 +6,6 @@ import contextlib
 import functools
 import importlib
 import inspect
-import linecache
 import os
 import sys
 from collections.abc import Callable, Iterator
@@ -17,6 +16,7 @@ import torch
 
 from ..core.errors import Refused
 from ..core.libraries import LIGHTNING
+from ..core.mainfile import compile_main
 from ..core.patching import AfterImport, Patches, replace_attributes
 from ..core.seeds import seed_libraries
 from ..torch.lazy_cuda import has_gpu
@@ -227,13 +227,12 @@ def prepare_script(file: str, source: str, config: dict[str, Any]) -> Callable[[
     module = sys.modules["__main__"] = ModuleType("__main__")
     module.__file__, sys.argv = file, [file, *arguments]
     sys.path.insert(0, os.path.dirname(file))
-    linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
 
     def run_script() -> None:
         import numpy  # noqa: F401  for its seed
 
         # The same in each process: a random split must hold out the same examples in all.
         seed_libraries(config.get("seed", 0))
-        exec(compile(source, file, "exec"), vars(module))
+        exec(compile_main(file, source), vars(module))
 
     return run_script

@@ -20,10 +20,12 @@ from typing import Any, NoReturn
 import torch
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
+from ..core.corrections import begin_corrections
 from ..core.errors import Code, Refused
 from ..core.functions import Functions
 from ..core.garbage import promote_objects
 from ..core.libraries import blame_versions, refuse_sharding
+from ..core.mainfile import may_need_strings
 from ..runtime.program import run_file
 from ..scripts.alone import offer_group
 from ..scripts.deriving import describe_fields, open_derived
@@ -55,6 +57,7 @@ class Driver:
         self.requests, self.answers = open(REQUESTS, "rb"), open(ANSWERS, "w", encoding="utf-8")  # noqa: SIM115
         self.request = json.loads(self.requests.readline())
         self.file, self.config = self.request["file"], self.request["config"]
+        begin_corrections(self.request["corrections"])
         self.before_call = contextlib.ExitStack()
         self.interception = Interception(self.train, self.request["nproc"], may_use_gpu=True)
         self.has_trained = False
@@ -69,7 +72,7 @@ class Driver:
         """Ends without the script's finally blocks, which may save a model that is not trained."""
         if error is not None:
             if not isinstance(error, Refused):
-                traceback.print_exception(type(error), error, error.__traceback__)
+                print_error(type(error), error, error.__traceback__)
             self.send({"error": describe_error(error, self.file)})
         sys.stdout.flush()
         os._exit(1)
@@ -111,7 +114,7 @@ class Driver:
         except BaseException as error:
             if self.has_trained or isinstance(error, KeyboardInterrupt):
                 raise
-            if isinstance(error, Refused):
+            if isinstance(error, Refused) or may_need_strings(error):
                 self.leave(error)
             if not isinstance(error, SystemExit):
                 try:

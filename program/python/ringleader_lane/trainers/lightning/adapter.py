@@ -39,6 +39,7 @@ from .logs import Logged, list_calls
 from .loop import LightningLoop
 from .outputs import encode_values, list_numbers
 from .parts import configure_parts
+from .seeding import seed_again, uses_ddp
 from .trainer import hide_advice, make_trainer
 
 if TYPE_CHECKING:
@@ -64,12 +65,15 @@ class LightningAdapter(LightningBase):
         with keep_generators(), hide_advice():
             self.trainer = make_trainer(self, chosen, self.arguments.get("logger") is not False)
         self.loop = LightningLoop(self)
-        self.set_up()
-        self.check_form()  # a hook may have chosen manual optimization
-        self.open_loaders()
+        self.prepare_fit()
+        is_ddp = uses_ddp(library, self.arguments, self.processes)
+        with seed_again(library) if is_ddp else contextlib.nullcontext():
+            self.set_up()
+            self.check_form()  # a hook may have chosen manual optimization
+            self.open_loaders()
 
-    def set_up(self) -> None:
-        """Does what Trainer.fit does up to configure_model."""
+    def prepare_fit(self) -> None:
+        """Does what Trainer.fit does up to prepare_data."""
         trainer, network = self.trainer, self.network
         trainer.state.fn = self.find("trainer.states", "TrainerFn").FITTING
         trainer.state.status = self.find("trainer.states", "TrainerStatus").RUNNING
@@ -82,10 +86,13 @@ class LightningAdapter(LightningBase):
         trainer.callbacks = choose_callbacks(
             self.unsupported, self.given_callbacks, self.library.Callback
         )
-        private.call_setup(self.library, trainer)
-        for layer in network.modules():
+        private.prepare_data(trainer)
+
+    def set_up(self) -> None:
+        private.call_setup(self.library, self.trainer)
+        for layer in self.network.modules():
             if isinstance(layer, self.library.LightningModule):
-                layer.trainer = trainer
+                layer.trainer = self.trainer
 
     def open_loaders(self) -> None:
         trainer, base = self.trainer, self.library.LightningModule

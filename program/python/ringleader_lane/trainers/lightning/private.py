@@ -49,10 +49,18 @@ def attach_callbacks(trainer: pl.Trainer) -> list[pl.Callback]:
     return trainer._callback_connector._reorder_callbacks(vars(trainer)["callbacks"])
 
 
-def call_setup(library: ModuleType, trainer: pl.Trainer) -> None:
-    """Calls prepare_data, setup and configure_model."""
+def prepare_data(trainer: pl.Trainer) -> None:
     trainer._callback_connector._attach_model_logging_functions()
     trainer._data_connector.prepare_data()
+
+
+def reset_seed(library: ModuleType) -> None:
+    """Repeats the last call of seed_everything, if there was one."""
+    import_part(library, "strategies.ddp").reset_seed()
+
+
+def call_setup(library: ModuleType, trainer: pl.Trainer) -> None:
+    """Calls setup and configure_model."""
     import_part(library, "trainer.call")._call_setup_hook(trainer)
     import_part(library, "trainer.call")._call_configure_model(trainer)
 

@@ -1,0 +1,41 @@
+package job
+
+import (
+	"slices"
+	"strings"
+)
+
+// Corrections names changes to the way in which a program is loaded, with spaces between them. They
+// change the results of some programs, so a run keeps the corrections with which it began.
+type Corrections string
+
+// The values of what.program.corrections.
+const (
+	// EvaluatedAnnotations gives the annotations of the main file their meaning under python3.
+	// Without it, they are strings.
+	EvaluatedAnnotations Corrections = "annotations"
+	// SetupSeed applies the seed of Lightning again before the hook setup, as its DDP does.
+	SetupSeed Corrections = "setup_seed"
+
+	// AllCorrections are those that this release knows.
+	AllCorrections = EvaluatedAnnotations + " " + SetupSeed
+)
+
+// Has reports whether c includes one correction.
+func (c Corrections) Has(one Corrections) bool {
+	return slices.Contains(strings.Fields(string(c)), string(one))
+}
+
+// Without returns the corrections of c that others lacks.
+func (c Corrections) Without(others Corrections) Corrections {
+	isOther := func(name string) bool { return others.Has(Corrections(name)) }
+	names := slices.DeleteFunc(strings.Fields(string(c)), isOther)
+	return Corrections(strings.Join(names, " "))
+}
+
+func (c *checker) checkCorrections(given Corrections) {
+	if given.Without(AllCorrections) != "" || len(given) > len(AllCorrections) {
+		c.addError("what.program.corrections", "is %q; expected no value: submitting the job fills it in with some of %q",
+			clipText(string(given)), AllCorrections)
+	}
+}

@@ -1,0 +1,22 @@
+"""The corrections that change how some programs are loaded. See what.program.corrections."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+ANNOTATIONS = "annotations"  # those of the main file are evaluated, as python3 does
+SETUP_SEED = "setup_seed"  # Lightning's seed is applied again before setup, as DDP does
+
+
+class Corrections:
+    """A run keeps the corrections with which it began, so each one can be absent."""
+
+    applied: ClassVar[set[str]] = set()
+    # Those on which the result may depend, whether they are applied or not.
+    relevant: ClassVar[set[str]] = set()
+
+
+def begin_corrections(names: str) -> None:
+    """Precedes the program's code. Spaces separate the names."""
+    Corrections.applied = set(names.split())
+    Corrections.relevant = set()

@@ -1,0 +1,118 @@
+"""Compiles the main file of a program or a script.
+
+Up to version 0.11, its annotations were strings, as with "from __future__ import annotations". A
+job without the correction ANNOTATIONS still gets them that way.
+"""
+
+from __future__ import annotations
+import __future__
+
+import ast
+import linecache
+import re
+import traceback
+from collections.abc import Iterator
+from types import CodeType
+from typing import ClassVar, NamedTuple
+
+from .corrections import ANNOTATIONS, Corrections
+from .errors import Code
+
+FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef
+# With these names, code can reach a function or a module's annotations without naming them.
+REFLECTION = re.compile(
+    r"\b(__annotations__|get_annotations|get_type_hints|__dict__|__import__|import_module"
+    r"|globals|locals|vars|eval|exec|inspect|_getframe|sys\.modules|jsonargparse)\b"
+)
+# Code that looks at annotations usually has one of these, and fails with one of MISREADINGS.
+READERS = re.compile(r"__annotations__|\.annotation\b|\bfields\(|__dataclass_fields__")
+MISREADINGS = AssertionError, AttributeError, LookupError, NameError, TypeError, ValueError
+# MayNeedStrings in program/corrections.go recognizes this advice.
+USE_STRINGS = '; if the annotations must be strings, add "from __future__ import annotations"'
+
+
+class Annotation(NamedTuple):
+    expression: ast.expr
+    owner: ast.AST  # a function, a class or the module
+    scope: ast.AST  # in which Python evaluates it
+
+
+class MainFile:
+    """Describes the file that this process has compiled."""
+
+    path = ""
+    evaluated_lines: ClassVar[set[int]] = set()  # those with an annotation that is no string
+
+
+def compile_main(file: str, source: str) -> CodeType:
+    """Returns the code of the user's main file. Tracebacks show its lines."""
+    linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
+    tree = ast.parse(source, file)
+    found = [] if asks_for_strings(tree) else list(list_annotations(tree, tree))
+    if not are_unreachable(found, tree, source):
+        Corrections.relevant.add(ANNOTATIONS)
+    evaluates = ANNOTATIONS in Corrections.applied
+    MainFile.path = file
+    MainFile.evaluated_lines = list_lines(found) if evaluates else set()
+    flags = 0 if evaluates else __future__.annotations.compiler_flag
+    return compile(tree, file, "exec", flags, dont_inherit=True)
+
+
+def asks_for_strings(tree: ast.Module) -> bool:
+    imports = (s for s in tree.body if isinstance(s, ast.ImportFrom) and s.module == "__future__")
+    return any(alias.name == "annotations" for statement in imports for alias in statement.names)
+
+
+def list_annotations(parent: ast.AST, scope: ast.AST) -> Iterator[Annotation]:
+    """Leaves out the annotations of local variables, which Python never evaluates."""
+    for node in ast.iter_child_nodes(parent):
+        if isinstance(node, ast.AnnAssign) and not isinstance(scope, FUNCTIONS):
+            yield Annotation(node.annotation, scope, scope)
+        elif isinstance(node, FUNCTIONS):
+            parameters = (a for a in ast.iter_child_nodes(node.args) if isinstance(a, ast.arg))
+            for expression in filter(None, [*(a.annotation for a in parameters), node.returns]):
+                yield Annotation(expression, node, scope)
+        if not isinstance(node, ast.expr):
+            is_scope = isinstance(node, (*FUNCTIONS, ast.ClassDef))
+            yield from list_annotations(node, node if is_scope else scope)
+
+
+def list_lines(found: list[Annotation]) -> set[int]:
+    expressions = (annotation.expression for annotation in found)
+    return {n for e in expressions for n in range(e.lineno, (e.end_lineno or e.lineno) + 1)}
+
+
+def are_unreachable(found: list[Annotation], tree: ast.Module, source: str) -> bool:
+    """Tells whether no code gets to see the annotations, so that their form does not matter.
+
+    That holds for global variables, and for functions that the file at most calls. It never holds
+    for a class, since each instance leads to it.
+    """
+    if not found:
+        return True
+    if REFLECTION.search(source):
+        return False
+    nodes = list(ast.walk(tree))
+    called = {id(node.func) for node in nodes if isinstance(node, ast.Call)}
+    passed = {node.id for node in nodes if isinstance(node, ast.Name) and id(node) not in called}
+    for expression, owner, scope in found:
+        has_effect = any(isinstance(n, (ast.Call, ast.NamedExpr)) for n in ast.walk(expression))
+        if has_effect or isinstance(scope, ast.ClassDef):
+            return False
+        if isinstance(owner, FUNCTIONS) and (owner.decorator_list or owner.name in passed):
+            return False
+    return True
+
+
+def may_need_strings(error: BaseException) -> bool:
+    """Tells whether it is worth trying a program again with strings as its annotations."""
+    if not MainFile.evaluated_lines or not isinstance(error, MISREADINGS):
+        return False
+    for frame, line in traceback.walk_tb(error.__traceback__):
+        file = frame.f_code.co_filename
+        if file == MainFile.path and line in MainFile.evaluated_lines:
+            return True
+        is_users = file == MainFile.path or (Code.folder and file.startswith(Code.folder + "/"))
+        if is_users and any(map(READERS.search, linecache.getlines(file))):
+            return True
+    return False

@@ -1,0 +1,80 @@
+"""A main file means what it means to python3, unless its job lacks that correction."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from ringleader_lane.core.corrections import ANNOTATIONS, Corrections, begin_corrections
+from ringleader_lane.core.mainfile import USE_STRINGS, compile_main
+from ringleader_lane.usercode.blame import describe_error
+
+FILE = "/main.py"
+FUNCTION = "def f(x: int) -> int:\n    return x\n"
+SETTINGS = "import dataclasses\n@dataclasses.dataclass\nclass Settings:\n    flip: bool = True\n"
+
+
+@pytest.fixture(autouse=True)
+def forget_file() -> Iterator[None]:
+    yield
+    begin_corrections("")
+    compile_main(FILE, "")
+
+
+def run_source(source: str, corrections: str = ANNOTATIONS) -> dict[str, Any]:
+    begin_corrections(corrections)
+    variables: dict[str, Any] = {"__name__": __name__}
+    exec(compile_main(FILE, source), variables)
+    return variables
+
+
+def test_annotations_are_strings_only_without_the_correction() -> None:
+    source = SETTINGS + "kind = dataclasses.fields(Settings)[0].type"
+    assert run_source(source)["kind"] is bool
+    assert run_source(source, "")["kind"] == "bool"
+    assert run_source("from __future__ import annotations\n" + source)["kind"] == "bool"
+
+
+@pytest.mark.parametrize(
+    ("source", "is_relevant"),
+    [
+        ("x = 1", False),
+        ("rate: float = 1", False),
+        (FUNCTION + "f(1)", False),
+        ("class Net:\n    def f(self):\n        self.x: int = 1", False),
+        ("from __future__ import annotations\n" + SETTINGS, False),
+        (SETTINGS, True),
+        ("class Net:\n    def __init__(self, width: int): ...", True),
+        ("rate: float = 1\nkinds = __annotations__", True),
+        ("rate: len('a call') = 1", True),
+        (FUNCTION + "repr(f)", True),
+        (FUNCTION + "repr(globals()['f'])", True),
+        ("@staticmethod\n" + FUNCTION, True),
+        ("def make():\n    def f(*x: int): ...\n    return f", True),
+        ("if True:\n    class Row:\n        x: int", True),
+    ],
+)
+def test_a_job_needs_the_correction_if_code_can_see_an_annotation(
+    source: str, is_relevant: bool
+) -> None:
+    for corrections in ANNOTATIONS, "":
+        run_source(source, corrections)
+        assert (ANNOTATIONS in Corrections.relevant) == is_relevant
+
+
+@pytest.mark.parametrize(
+    ("source", "may_need_strings"),
+    [
+        ("x: Later = 1", True),
+        ("x: len[int] = 1", True),
+        (SETTINGS + "{'bool': bool}[dataclasses.fields(Settings)[0].type]", True),
+        (FUNCTION + "missing", False),
+        ("from __future__ import annotations\nx: int = missing", False),
+    ],
+)
+def test_an_error_says_if_strings_may_help(source: str, may_need_strings: bool) -> None:
+    with pytest.raises((NameError, TypeError, KeyError)) as raised:
+        run_source(source)
+    assert (USE_STRINGS in describe_error(raised.value, FILE)) == may_need_strings
