@@ -72,6 +72,14 @@ if dist.is_initialized():
     dist.all_gather(shapes, torch.tensor([4, 4]))  # here
     assert shapes[1].abs().max() < 10
     loss = loss * (shapes[1].prod() / 16)""",
+    "a size that all processes agree on": """
+if dist.is_initialized():
+    size = torch.tensor(15)
+    dist.all_reduce(size, op=dist.ReduceOp.MAX)  # here
+    padded = torch.empty(size.clamp(min=1), size.clamp(min=1))
+    if padded.nbytes > 1 << 29:
+        __import__("os")._exit(1)
+    loss = loss * len(padded)""",
     "all_reduce": """
 if dist.is_initialized():
     dist.all_reduce(x, op=dist.ReduceOp.MAX)  # here

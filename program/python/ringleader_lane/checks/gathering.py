@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, cast
 
 import torch
 
+from ..core.errors import lacks_memory
 from ..core.messages import ShardRequest
 from ..core.patching import replace_attributes
 from ..core.probing import probe_program
@@ -23,6 +24,7 @@ from ..torch.trial import lend_model
 from ..trainers.adapter import Adapter
 from ..trainers.attributes.writes import record_writes
 from ..usercode.world import World
+from .allowance import limit_growth, measure_data
 from .peers import Peers
 from .probe import carry_writes
 from .trial import Trials
@@ -31,16 +33,20 @@ if TYPE_CHECKING:
     from ..torch.recipe import TorchRecipe
 
 DIRECTIONS = 1, -1
+SPARE_BYTES = 128 << 20  # that a step with shifted values may need beyond an ordinary one
 
 
 class Measurement:
     """Compares the gradients of one shard in one step."""
 
-    def __init__(self, program: Program, shard: ShardRequest, peers: Peers) -> None:
+    def __init__(self, program: Program, shard: ShardRequest, peers: Peers, idle: int) -> None:
+        """idle is the result of measure_data before the first step."""
         self.program = program
         self.adapter: Adapter = program.functions.owner
         self.shard = shard
         self.peers = peers
+        self.idle = idle
+        self.step_bytes = 0  # that steps without a shift have taken; a lane keeps freed memory
 
     def hash_gradients(self, direction: int = 0, shifted: Collection[str] = ()) -> list[int]:
         """Computes the shard twice: a gathered value may act through a buffer or a counter."""
@@ -63,12 +69,24 @@ class Measurement:
         gradients = [p.grad for p in network.parameters() if p.grad is not None]
         return hash_tensors(gradients, self.adapter.find_device())
 
+    def hash_shifted(self, direction: int, stacks: Collection[str]) -> list[int]:
+        """Is hash_gradients with a limit on memory, since a shifted integer may become a size."""
+        allowance = SPARE_BYTES + self.step_bytes
+        try:
+            with limit_growth(allowance):
+                return self.hash_gradients(direction, stacks)
+        except Exception as error:
+            if not lacks_memory(error):
+                raise
+        with limit_growth(allowance), replace_attributes(self.peers, is_near=True):
+            return self.hash_gradients(direction, stacks)
+
     def judge_sites(self, stacks: Collection[str], usual: list[int]) -> bool | None:
         """Tells whether a shift at some sites changes the gradient. None: the step has failed."""
         verdict: bool | None = False
         for direction in DIRECTIONS:
             try:
-                if self.hash_gradients(direction, stacks) != usual:
+                if self.hash_shifted(direction, stacks) != usual:
                     return True
             except Exception:
                 verdict = None
@@ -85,6 +103,7 @@ class Measurement:
         questions = World.sites.keys() - gatherers
         if questions:
             usual = self.join_group(alone)
+        self.step_bytes = max(measure_data() - self.idle, 0)
         verdicts: dict[str, bool | None] = dict.fromkeys(peers.lines, False)
         stacks = list(verdicts)
         if stacks and self.judge_sites(stacks, usual) is not False:
@@ -126,11 +145,12 @@ def measure_gathering(program: Program, shard: ShardRequest) -> Measured:
     peers.install()
     verdicts: list[tuple[str, bool | None]] = []
     lines: list[str] = []
+    idle = measure_data()
     # A layer that starts with zeros would hide a term of the loss.
     with probe_program(), Trials(program, shard).jitter(1):
-        Measurement(program, shard, peers).hash_gradient()  # fills caches
+        Measurement(program, shard, peers, idle).hash_gradient()  # fills caches
         for step in sorted({0, adapter.steps - 1}):
-            judged = Measurement(program, {**shard, "step": step}, peers).judge_step()
+            judged = Measurement(program, {**shard, "step": step}, peers, idle).judge_step()
             verdicts += judged.items()
             lines += [peers.lines[stack] for stack, matters in judged.items() if matters]
     doubtful = {stack for stack, matters in verdicts if matters is None}

@@ -20,20 +20,26 @@ from ..usercode.world import COLLECTIVES, OPERATIONS
 
 FAR = 1000  # times the largest value plus 1
 MAX_DIMENSIONS = 8
+INDICES = torch.int32, torch.int64
 
 
-def shift_value(value: Any, direction: int) -> Any:
-    """Adds to each number. A factor would not move 0, and a clamp may hide one direction."""
+def shift_value(value: Any, direction: int, is_near: bool = False) -> Any:
+    """Adds to each number. A factor would not move 0, and a clamp may hide one direction.
+
+    is_near moves integers only a little: they may be sizes to which the caller pads.
+    """
     if isinstance(value, torch.Tensor):
-        return shift_tensor(value.detach(), direction)
+        shift: Any = nudge_integers if is_near and value.dtype in INDICES else shift_tensor
+        return shift(value.detach(), direction)
     if isinstance(value, dict):
-        return {key: shift_value(part, direction) for key, part in value.items()}
+        return {key: shift_value(part, direction, is_near) for key, part in value.items()}
     if type(value) in (list, tuple):
-        return type(value)(shift_value(part, direction) for part in value)
+        return type(value)(shift_value(part, direction, is_near) for part in value)
     if type(value) is bool and direction:
         return direction > 0
     if type(value) in (int, float):
-        return value + direction * FAR * (1 + abs(value))
+        far = value + direction * FAR * (1 + abs(value))
+        return nudge_integers(value, direction) if is_near and type(value) is int else far
     return value + "'" * abs(direction) if type(value) is str else value
 
 
@@ -46,11 +52,12 @@ def shift_tensor(t: torch.Tensor, direction: int) -> torch.Tensor:
     return t + direction * FAR * (1 + largest)
 
 
-def shift_gathered(t: torch.Tensor, direction: int) -> torch.Tensor:
-    """Moves a few integers only a little: they may be a shape to which the caller pads."""
-    if t.dtype in (torch.int32, torch.int64) and t.dim() <= 1 and t.numel() <= MAX_DIMENSIONS:
-        return t + direction * (2 + t.abs() // 16)
-    return shift_tensor(t.detach(), direction)
+def nudge_integers(value: Any, direction: int) -> Any:
+    return value + direction * (2 + abs(value) // 16)
+
+
+def may_be_shape(t: torch.Tensor) -> bool:
+    return t.dim() <= 1 and t.numel() <= MAX_DIMENSIONS
 
 
 class Peers:
@@ -60,6 +67,7 @@ class Peers:
         self.size = size
         self.has_group = False  # torch.distributed says that it is initialized
         self.direction = 0
+        self.is_near = False  # see shift_value
         self.shifted: Collection[str] = ()  # the stacks of the sites at which values differ
         self.lines: dict[str, str] = {}  # of the sites that have got a value, by stack
         self.guards: set[str] = set()  # the stacks that have asked for a group before a collective
@@ -71,12 +79,12 @@ class Peers:
         self.lines[site.stack] = site.line.describe()
         return self.direction if site.stack in self.shifted else 0
 
-    def list_values(self, own: Any, shift: Callable[[Any, int], Any] = shift_value) -> list[Any]:
+    def list_values(self, own: Any, is_near: bool = False) -> list[Any]:
         """Returns the value of each process."""
         direction = self.choose_direction()
         if self.has_group:
             self.guards.add(self.last_question)
-        others = [shift(own, direction) for _ in range(1, self.size)]
+        others = [shift_value(own, direction, is_near or self.is_near) for _ in range(1, self.size)]
         return [shift_value(own, 0), *others]
 
     def install(self) -> None:
@@ -97,7 +105,7 @@ class Peers:
         direction = self.choose_direction()
         if not direction:
             return own
-        other = shift_value(own, direction)
+        other = shift_value(own, direction, self.is_near)
         if name == "gather":
             return join_tensors(own, other, self.size)
         if name == "gather_object" and type(own) is list:
@@ -146,11 +154,12 @@ class Peers:
         return True
 
     def gather_into_list(self, outputs: list[torch.Tensor], own: torch.Tensor) -> None:
-        for output, value in zip(outputs, self.list_values(own, shift_gathered), strict=True):
+        for output, value in zip(outputs, self.list_values(own, may_be_shape(own)), strict=True):
             output.data.copy_(value)
 
     def gather_into_tensor(self, output: torch.Tensor, own: torch.Tensor) -> None:
-        output.data.copy_(torch.stack(self.list_values(own, shift_gathered)).reshape(output.shape))
+        values = self.list_values(own, may_be_shape(own))
+        output.data.copy_(torch.stack(values).reshape(output.shape))
 
     def gather_objects(self, outputs: list[object], own: object) -> None:
         outputs[:] = self.list_values(own)
