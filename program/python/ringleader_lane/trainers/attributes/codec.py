@@ -7,6 +7,7 @@ import datetime
 import pathlib
 import sys
 import time
+import weakref
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
@@ -39,6 +40,10 @@ PRIVATE = "\0private"  # in place of a whole attribute: see Tracker.private
 STATE, CLASS, FIELDS, FRAME, PATH, DATE = (
     f"\0{word}" for word in ("state", "class", "fields", "frame", "path", "date")
 )
+
+# A checkpoint has a tensor that requires a gradient once for each place that refers to it. Loaded
+# tensors require none, so these ones, by id, are stored in that way too: see hooks/clones.py.
+stored_apart: weakref.WeakValueDictionary[int, torch.Tensor] = weakref.WeakValueDictionary()
 
 
 class Unstorable(Exception):
@@ -81,7 +86,9 @@ def simplify_array(array: Any, for_shards: bool) -> object:
         return name
     if for_shards and numpy.prod(array.shape) > MAX_SENT:
         raise Unstorable
-    return array.detach() if isinstance(array, torch.Tensor) and array.requires_grad else array
+    if isinstance(array, torch.Tensor) and (array.requires_grad or id(array) in stored_apart):
+        return array.detach()
+    return array
 
 
 def simplify_object(value: Any, known: Collection[int], for_shards: bool) -> object:  # noqa: PLR0911
@@ -129,6 +136,7 @@ class Codec:
 
     def __init__(self, device: torch.device, table: ArrayTable | None = None) -> None:
         self.device, self.table = device, table
+        self.fetched: set[int] = set()  # ids of the arrays that decode has taken from the table
 
     def encode(self, value: object, path: str) -> object:
         try:
@@ -147,7 +155,9 @@ class Codec:
     def get_array(self, entry: Any) -> object:
         if "inline" not in entry:
             assert self.table is not None
-            return self.table.get(entry)
+            stored = self.table.get(entry)
+            self.fetched.add(id(stored))
+            return stored
         array = get_inline(entry["inline"])
         return array.to(self.device) if entry["gpu"] else array
 

@@ -6,8 +6,9 @@ from typing import Any
 
 from ...core.errors import Refused
 from ...state.keeper import ArrayTable
-from ..attributes.codec import Codec, revive_value
+from ..attributes.codec import Codec, revive_value, stored_apart
 from ..attributes.placeholders import Placeholder
+from .clones import copy_containers, find_first_clones, find_later_clones
 from .effects import read_rates, write_rates
 from .state import HookState
 from .unsteady import blank_values
@@ -73,8 +74,22 @@ class CheckpointCodec:
         self.state.validated = decode("validated") if "validated" in tree else None
         if "library" in tree:
             self.state.is_full, self.state.stopped, own = True, tree["stopped"], decode("callbacks")
-            for name in sorted(own.keys() & self.state.callbacks.keys()):
+            # A callback may keep or change the dict that it loads, so the search has its own.
+            loaded = decode("callbacks")
+            names = sorted(own.keys() & self.state.callbacks.keys())
+            with_arrays = names if codec.fetched else []
+            first = self.read_callbacks(with_arrays)
+            for name in names:
                 self.state.callbacks[name].load_state_dict(own[name])
             self.adapter.write_library(decode("library"))
+            codec.fetched.clear()
             self.tracker.write_kept(tree["attributes"], codec, restored=own)
+            clones = find_first_clones(first, loaded, codec.fetched)
+            clones += find_later_clones(self.read_callbacks(with_arrays), loaded, codec.fetched)
+            stored_apart.update({id(t): t for t in clones})
         self.tracker.scan()
+
+    def read_callbacks(self, names: list[str]) -> dict[str, object]:
+        """Returns copies of the containers that state_dict gives, with the same tensors."""
+        states = {name: self.state.callbacks[name].state_dict() for name in names}
+        return {name: copy_containers(state) for name, state in states.items()}
