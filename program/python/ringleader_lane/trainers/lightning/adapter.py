@@ -39,6 +39,7 @@ from .logs import Logged, list_calls
 from .loop import LightningLoop
 from .outputs import encode_values, list_numbers
 from .parts import configure_parts
+from .readers import list_read_outputs
 from .seeding import seed_again, uses_ddp
 from .trainer import hide_advice, make_trainer
 
@@ -56,6 +57,7 @@ SETTINGS = (
 
 class LightningAdapter(LightningBase):
     keeps_modes = True
+    read_outputs: set[object] | None = None  # see list_read_outputs
 
     def __init__(
         self, functions: Functions, plan: Plan, library: ModuleType, parts: list[object]
@@ -245,6 +247,7 @@ class LightningAdapter(LightningBase):
             unsupported.notes.append("trainer has teardown, which the job does not call")
         for callback in trainer.callbacks:
             self.own_hooks.extend(list_overridden(callback, self.library.Callback))
+        self.read_outputs = list_read_outputs(self.library, self.network, trainer.callbacks)
         if self.own_hooks or trainer.callbacks or trainer.min_steps or trainer.min_epochs:
             self.hooks.state.become_full()
 
@@ -340,7 +343,7 @@ class LightningAdapter(LightningBase):
             named = output if isinstance(output, Mapping) else {"loss": loss}
             report["outputs"] = list_numbers(named)
             if "on_train_batch_end" in self.own_hooks:
-                report["values"] = encode_values(named, self.hooks.state)
+                report["values"] = encode_values(named, self.hooks.state, self.read_outputs)
                 self.hooks.recorder.note_times("the outputs of training_step", report["values"])
             report["logs"] = list_calls(logged, self.network)
             metrics = self.hooks.tracker.list_metrics().items()

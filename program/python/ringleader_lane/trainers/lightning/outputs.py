@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 import torch
@@ -19,7 +19,7 @@ from .logs import average
 
 # Elements of an array. Each worker gets it in each step, whether a hook reads it or not.
 MAX_OUTPUT = 4096
-MAX_OUTPUTS = 4 * MAX_OUTPUT  # elements of all outputs of a step, if it has several processes
+MAX_OUTPUTS = 4 * MAX_OUTPUT  # elements of all outputs of a step that no hook can read
 UNSENT = ""  # in place of the JSON of a value
 # JSON of the values that a hook may test with "is", which no placeholder can notice.
 SINGLETONS = {"null", "true", "false"}
@@ -79,16 +79,21 @@ def count_elements(value: object, limit: float) -> int:
     return count
 
 
-def encode_values(outputs: Mapping[str, object], state: HookState) -> dict[str, str]:
-    """Returns JSON for each output that a mean over the shards would change."""
+def encode_values(
+    outputs: Mapping[str, object], state: HookState, read: Collection[object] | None
+) -> dict[str, str]:
+    """Returns JSON for each output that a mean over the shards would change.
+
+    read has the names that hooks may read, and is None if they may read any.
+    """
     codec = OutputCodec(state.adapter.find_device())
     values = {name: UNSENT for name, value in outputs.items() if not is_float(value)}
-    # In a single process, a hook can use each example's predictions. Among several, they differ.
-    room = MAX_OUTPUTS if state.adapter.batches.processes > 1 else math.inf
+    room = MAX_OUTPUTS
     for name in values:
         with contextlib.suppress(Unstorable):
             simplified = simplify_value(outputs[name], state.tracker.known)
-            size = count_elements(simplified, room)
+            is_read = read is None or name in read
+            size = 0 if is_read else count_elements(simplified, room)
             if size <= room:
                 values[name] = json.dumps(codec.encode(simplified, name))
                 room = max(room - size, 1)  # None and flags always fit
@@ -149,9 +154,6 @@ def merge_output(name: str, reports: list[ShardReport], state: HookState) -> obj
     if all(number is not None for number in numbers):
         return average(numbers, [report["examples"] for report in reports])
     if UNSENT in texts:
-        reason = (
-            f"has more than {MAX_OUTPUT} elements in an array, more than {MAX_OUTPUTS} with the "
-            "other outputs, or a type that the job cannot pass on"
-        )
+        reason = f"has more than {MAX_OUTPUT} elements, or a type that the job cannot pass on"
         return MissingOutput(name, reason, state)
     return MissingOutput(name, "differs between the shards", state)
