@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import runpy
 import sys
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from trainerjobs import Run, inspect_source, list_notes, read_refusal
 
 from ringleader_lane.core.errors import Refused
 from ringleader_lane.trainers.attributes import constants
+from ringleader_lane.trainers.lightning.readers import inspect_hook
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
@@ -173,6 +175,73 @@ def test_a_single_process_gets_the_predictions_of_each_example() -> None:
     assert "extra" not in Run(source, **ONE).notes
 
 
+@pytest.mark.parametrize("read", ["outputs['extra']", "[*outputs.values()][1]"])
+def test_a_hook_gets_large_outputs_that_all_processes_share(read: str) -> None:
+    source = return_output("list(torch.ones(20, 1000))", f"assert sum({read})[0] == 20")
+    assert "extra" not in Run(source, **TWO).notes
+
+
+def test_large_outputs_that_no_hook_reads_are_not_sent() -> None:
+    hook = """assert outputs["loss"] > 0
+    def predict(self):
+        sent = str(self.trainer.ringleader.hooks.recorder.last_report)
+        assert not self.global_step or ("extra" in sent and len(sent) < 10_000)
+        return list(torch.ones(20, 1000))"""
+    Run(return_output("self.predict()", hook), **TWO)
+
+
+@pytest.mark.parametrize(
+    ("body", "keys"),
+    [
+        ("pass", set()),
+        ("print(outputs['a'], outputs.get('b'))", {"a", "b"}),
+        ("outputs['a'] if isinstance(outputs, dict) else outputs", {"a"}),
+        ("outputs is not None and 'a' in outputs", set()),
+        ("outputs[rest[0]]", None),
+        ("outputs.items()", None),
+        ("print(outputs)", None),
+        ("print(locals())", None),
+    ],
+)
+def test_the_source_of_a_hook_tells_which_outputs_it_may_read(
+    body: str, keys: set[str] | None, tmp_path: Path
+) -> None:
+    file = tmp_path / "hook.py"
+    file.write_text(f"def hook(outputs, *rest):\n    {body}\n")
+    assert inspect_hook(runpy.run_path(str(file))["hook"], 0) == keys
+
+
+@pytest.mark.parametrize("hook", ["on_fit_start", "on_train_batch_start"])
+def test_a_callback_may_keep_clones_of_the_weights(hook: str) -> None:
+    source = f"""{BASE}
+class Backup(L.Callback):
+    kept = {{"steps": 0}}
+    def {hook}(self, trainer, module, *_):
+        self.kept = {{**self.kept, "weights": [module.net[0].weight.repeat(4, 1)]}}
+    def on_train_batch_end(self, trainer, *_):
+        if trainer.global_step > 1:
+            self.kept["steps"] += 1
+    def state_dict(self):
+        return dict(self.kept)
+    def load_state_dict(self, state):
+        self.kept = dict(state)
+arguments["callbacks"] = [Backup()]"""
+    assert Run(source, restarts=(1, 2, 4), **ONE).digest == Run(source, **ONE).digest
+
+
+@pytest.mark.parametrize(
+    ("definition", "note"),
+    [
+        ("class ModelCheckpoint(callbacks.ModelCheckpoint): pass", "it has its own checkpoints"),
+        ("class Checkpoint(L.Callback): __module__ = 'my_lightning'", "rename that class"),
+    ],
+)
+def test_a_skipped_callback_with_a_name_of_the_library_is_named(definition: str, note: str) -> None:
+    name = definition.split()[1].partition("(")[0]
+    source = f"{BASE}\n{definition}\narguments['callbacks'] = [{name}()]"
+    assert note in list_notes(source, **ONE)
+
+
 def test_outputs_that_all_processes_share_keep_their_type() -> None:
     hook = "assert repr(outputs['extra']) == '3'"
     assert "extra" not in Run(return_output("3", hook), **TWO).notes
@@ -188,7 +257,7 @@ def test_an_output_that_is_none_in_some_processes_is_named() -> None:
     [
         ("batch[0]", "differs between the shards"),
         ("torch.ones(5000)", "has more than 4096"),
-        ("list(torch.ones(64, 1000))", "has more than 4096 elements in an array, more than 16384"),
+        ("list(torch.ones(64, 1000) * batch[0].sum())", "differs between the shards"),
     ],
 )
 def test_an_output_that_no_hook_can_get_is_named(value: str, reason: str) -> None:

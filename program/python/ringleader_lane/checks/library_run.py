@@ -22,7 +22,14 @@ from ..torch.tensors import widen_weights
 from ..torch.unbatched import wrap_unbatched
 from ..trainers.batchdata import BatchData, choose_rank, has_own_batches
 from ..trainers.huggingface.private import SAVE_CHECKPOINT
-from ..trainers.lightning.checks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
+from ..trainers.lightning.checks import (
+    FOLLOWED,
+    SHOWING,
+    count_devices,
+    list_values,
+    name_library_classes,
+    split_parts,
+)
 from ..trainers.lightning.loaders import spread_loader
 from ..trainers.lightning.private import find_wrapped
 from ..trainers.orders import EpochData, name_order
@@ -191,9 +198,7 @@ class LibraryRun:
             **arguments,
             **dict.fromkeys(quiet, False),
             logger=given.get("logger") is not False and library.loggers.logger.DummyLogger(),
-            callbacks=[
-                c for c in callbacks if {k.__name__ for k in type(c).__mro__}.isdisjoint(SHOWING)
-            ],
+            callbacks=[c for c in callbacks if name_library_classes(c).isdisjoint(SHOWING)],
             accelerator=self.request["device"],
             devices=ranks,
             strategy="ddp_find_unused_parameters_true" if ranks > 1 else "auto",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import TYPE_CHECKING, Any, cast
 
 import torch
@@ -9,7 +10,9 @@ import torch
 from ..core.patching import replace_attributes
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
+from ..trainers.lightning.checks import name_library_classes
 from .loading import Result, load_state
+from .savers import Saver
 
 if TYPE_CHECKING:
     import lightning.pytorch as pl
@@ -22,26 +25,43 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
     called = own.callbacks
     attach_module(adapter, trainer)
     others = [callback for callback in trainer.callbacks if callback not in called]
-    savers = [c for c in others if isinstance(c, adapter.library.callbacks.ModelCheckpoint)]
+    kind = adapter.library.callbacks.ModelCheckpoint
+    savers = [Saver(adapter, trainer, c) for c in others if isinstance(c, kind)]
     for callback in others:
-        if callback in savers or "SaveConfig" in str(type(callback).__mro__):
+        if isinstance(callback, kind) or "SaveConfigCallback" in name_library_classes(callback):
             callback.setup(trainer, module, stage="fit")
+    for saver in savers:
+        saver.begin()
     for step in sorted({*result.best, result.last}):
         load_progress(adapter, trainer, result, step)
         if not trainer.fast_dev_run:
             for saver in savers:
-                save_checkpoints(adapter, trainer, saver, result)
+                saver.pass_step(functools.partial(save_step, saver, result, step))
+                undo_hooks(saver, result, step)
     progress = trainer.fit_loop.epoch_progress
     for counts in progress.total, progress.current:
         counts.processed = counts.completed = counts.ready
     feed_loggers(adapter, trainer)
     # The job has called the hooks of the end, but with other folders and loggers.
     call_end_hooks(adapter, trainer, called)
+    for saver in savers:
+        saver.end()
     load_state(adapter, result, result.last)
     with replace_attributes(trainer, callbacks=called):
         private.call_teardown(adapter.library, trainer)
     trainer.state.status = adapter.find("trainer.states", "TrainerStatus").FINISHED
     trainer.state.stage = None
+
+
+def undo_hooks(saver: Saver, result: Result, step: int) -> None:
+    """A saver's hooks have missed the training, so no file may get the weights that they write."""
+    if saver.hooks:
+        load_progress(saver.adapter, saver.trainer, result, step)
+
+
+def save_step(saver: Saver, result: Result, step: int) -> None:
+    undo_hooks(saver, result, step)
+    save_checkpoints(saver.adapter, saver.trainer, saver.callback, result)
 
 
 def save_checkpoints(

@@ -49,6 +49,7 @@ HARMLESS = (
 BFLOAT16 = ("bf16-mixed", "bf16")
 PRECISIONS = (32, "32", "32-true", *BFLOAT16)
 
+PACKAGES = "lightning", "pytorch_lightning", "lightning_fabric"
 # These callbacks only show or store what the job's curves, pages and checkpoints have.
 SHOWING = (
     *("ProgressBar", "ModelSummary", "LearningRateMonitor", "DeviceStatsMonitor", "Checkpoint"),
@@ -134,7 +135,7 @@ def choose_callbacks(unsupported: Unsupported, callbacks: list[Any], base: type)
     chosen = []
     for callback in callbacks:
         kind = type(callback)
-        names = {c.__name__ for c in kind.__mro__ if "lightning" in c.__module__.partition(".")[0]}
+        names = name_library_classes(callback)
         if unsupported.is_waived(kind.__name__):
             continue
         if "Timer" in names and not private.has_duration(callback):
@@ -142,15 +143,40 @@ def choose_callbacks(unsupported: Unsupported, callbacks: list[Any], base: type)
         elif names.intersection(UNFIT):
             reason = "a callback that decides by the clock or by other steps than the job's"
             unsupported.add(kind.__name__, reason, "it is not called")
-        elif not names.intersection(SHOWING):
+        elif names.intersection(SHOWING):
+            if not is_library_class(kind):
+                unsupported.notes.append(
+                    f"trainer has a {kind.__name__}, which the job does not call: it has its own "
+                    "checkpoints and shows its own progress"
+                )
+        elif namesake := find_namesake(kind):
+            unsupported.notes.append(
+                f"trainer has a {kind.__name__}, which the job does not call, because "
+                f"{namesake.__module__}.{namesake.__name__} is named like a callback of Lightning "
+                "that only shows or saves; to have it called, rename that class"
+            )
+        else:
             unsupported.mute_waived(callback, base, ())
             chosen.append(callback)
-        elif kind.__name__ not in names:
-            unsupported.notes.append(
-                f"trainer has a {kind.__name__}, which the job does not call: it has its own "
-                "checkpoints and shows its own progress"
-            )
     return chosen
+
+
+def is_library_class(kind: type) -> bool:
+    return kind.__module__.partition(".")[0] in PACKAGES
+
+
+def name_library_classes(callback: object) -> set[str]:
+    """Returns the names of a callback's classes that are Lightning's own."""
+    return {kind.__name__ for kind in type(callback).__mro__ if is_library_class(kind)}
+
+
+def find_namesake(kind: type) -> type | None:
+    """Returns a base class that version 0.11 takes for one of SHOWING.
+
+    Calling such a callback would change the weights of the runs that have begun without it.
+    """
+    bases = (base for base in kind.__mro__ if "lightning" in base.__module__.partition(".")[0])
+    return next((base for base in bases if base.__name__ in SHOWING), None)
 
 
 def note_savers(savers: list[ModelCheckpoint], best: dict[str, str] | None) -> list[str]:

@@ -1,0 +1,99 @@
+"""Calls the hooks that a user's subclass of ModelCheckpoint has missed during the job.
+
+Its methods for saving often need what those hooks have prepared. The training is over, so no error
+in them may end the script.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import traceback
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
+
+from ..core.patching import replace_attributes
+from ..trainers.attributes.placeholders import Placeholder
+from ..trainers.lightning import private
+from ..trainers.lightning.adapter import LightningAdapter
+from ..trainers.unsupported import list_overridden
+from .loading import print_note
+
+if TYPE_CHECKING:
+    import lightning.pytorch as pl
+    from lightning.pytorch.callbacks import ModelCheckpoint
+
+BEGINNING = "on_fit_start", "on_train_start"
+TRAINING = "on_train_epoch_start", "on_train_batch_start", "on_train_batch_end"
+VALIDATION = (
+    *("on_validation_start", "on_validation_epoch_start"),
+    *("on_validation_epoch_end", "on_validation_end"),
+)
+END = "on_train_end", "on_fit_end"
+# The arguments after the trainer and the module.
+ARGUMENTS = {"on_train_batch_start": 2, "on_train_batch_end": 3}
+
+
+class Saver:
+    def __init__(
+        self, adapter: LightningAdapter, trainer: pl.Trainer, callback: ModelCheckpoint
+    ) -> None:
+        self.adapter = adapter
+        self.trainer = trainer
+        self.callback = callback
+        self.base = adapter.library.callbacks.ModelCheckpoint
+        self.name = type(callback).__name__
+        is_waived = adapter.unsupported.is_waived
+        hooks = (n for n in list_overridden(callback, self.base) if n.startswith("on_"))
+        self.hooks = set() if is_waived(self.name) else {n for n in hooks if not is_waived(n)}
+
+    def begin(self) -> None:
+        for hook in BEGINNING:
+            self.call_hook(hook)
+
+    def end(self) -> None:
+        for hook in END:
+            self.call_hook(hook)
+
+    def pass_step(self, save: Callable[[], None]) -> None:
+        """Calls the hooks of the loaded step, and save where Lightning would save."""
+        if not self.hooks:
+            save()
+            return
+        validates = self.adapter.validates
+        is_late = not validates or private.saves_after_training(self.callback, self.trainer)
+        saving_hook = "on_train_epoch_end" if is_late else "on_validation_end"
+
+        @functools.cache
+        def save_once() -> None:
+            with self.outlive_error("while it saves"):
+                save()
+
+        for hook in *TRAINING, *(VALIDATION if validates else ()), "on_train_epoch_end":
+            if hook == saving_hook:
+                self.call_hook(hook, save_once)
+                save_once()
+            else:
+                self.call_hook(hook)
+
+    def call_hook(self, hook: str, inherited: Callable[[], None] = lambda: None) -> None:
+        """inherited takes the place of Lightning's own hook, which would decide about saving."""
+        if hook not in self.hooks:
+            return
+        missing = [Placeholder("a batch, and the training is over")] * ARGUMENTS.get(hook, 0)
+        stand_in = {hook: lambda *_, **__: inherited()}
+        with replace_attributes(self.base, **stand_in), self.outlive_error(f"in {hook}"):
+            getattr(self.callback, hook)(self.trainer, self.adapter.network, *missing)
+
+    @contextlib.contextmanager
+    def outlive_error(self, place: str) -> Iterator[None]:
+        try:
+            yield
+        except OSError:  # such as a full disk, which no missed hook explains
+            raise
+        except Exception:
+            traceback.print_exc()
+            print_note(
+                f"{self.name} has failed {place}, so its files may be missing; its hooks run only "
+                "after the training, and only for the steps that are saved"
+            )
