@@ -89,6 +89,37 @@ func TestRunRefusesOtherScripts(t *testing.T) {
 	}
 }
 
+// TestRunModule: a script in a package has the habits of a research project. Both the terminal and
+// the workers must run it as python -m does.
+func TestRunModule(t *testing.T) {
+	t.Parallel()
+	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
+	project, err := filepath.Abs("testdata/research")
+	noError(t, err)
+	cmd := exec.CommandContext(t.Context(), program, append(r.flags, "-m", "lab.train", r.out)...)
+	cmd.Dir = project
+	output, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(output), "steps an optimizer before") {
+		t.Fatalf("%v, expected success and a note about the optimizer:\n%s", err, output)
+	}
+	r.checkResult(t, "exported 2.0 to saved.ckpt")
+}
+
+// TestRunFindsScripts: each of these scripts starts, and ends without training.
+func TestRunFindsScripts(t *testing.T) {
+	t.Parallel()
+	r := newScriptRun(t, pythontest.Torch(t))
+	folder := t.TempDir()
+	for _, name := range []string{"train", "__main__.py"} {
+		noError(t, os.WriteFile(filepath.Join(folder, name), nil, 0o644))
+	}
+	for _, script := range []string{filepath.Join(folder, "train"), folder} {
+		expectFailure(t, exitcode.Input, "without a call of Trainer.fit", append(r.flags, script)...)
+	}
+	expectFailure(t, exitcode.Input, "has no Python file for absent.train", append(r.flags, "-m", "absent.train")...)
+	expectFailure(t, exitcode.Usage, "expected a Python file", append(r.flags, "job.yaml")...)
+}
+
 // TestScriptKeepsItsDigest: through a kill, through Ctrl-C and a resume, and on a cluster.
 func TestScriptKeepsItsDigest(t *testing.T) {
 	t.Parallel()

@@ -70,7 +70,7 @@ func TestDigestCoversEveryFieldOfWhatButThePlace(t *testing.T) {
 	s := parse(t, minimal)
 	base := s.What.Digest()
 	outside := []string{"what.data", "what.start.from", "what.model.preset"}
-	for _, field := range strings.Fields("file uses_epochs numerics data_sample stream_version gradient_version waive directory project include environment extras groups files archive packages") {
+	for _, field := range strings.Fields("file uses_epochs numerics data_sample stream_version gradient_version corrections waive module directory project include environment extras groups files archive packages") {
 		outside = append(outside, "what.program."+field)
 	}
 	seen := map[string]string{base.String(): "the job itself"}

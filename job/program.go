@@ -1,6 +1,10 @@
 package job
 
-import "path/filepath"
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+)
 
 // maxSource limits the text of a program and of its config, because coordinators keep both in their
 // log.
@@ -40,6 +44,9 @@ type Program struct {
 	Processes int `yaml:"nproc" json:"nproc,omitzero"`
 	// The file is a script that calls fit or train. Config has its arguments as args.
 	Script bool `yaml:"script" json:"script,omitzero"`
+	// The name under which a script runs, as with python -m; empty: it runs as a file. Like File,
+	// it is not part of the digest.
+	Module string `yaml:"module" json:"module,omitzero"`
 	// the working directory of a script without a project; not part of the digest
 	Directory string `yaml:"directory" json:"directory,omitzero"`
 	// The folder whose Python files travel with a submitted job; empty: only File does. This field
@@ -129,6 +136,9 @@ const NoPrograms = "this worker runs no programs; start it with --allow-programs
 // HasProgram tells whether a program computes the gradients.
 func (w *What) HasProgram() bool { return w.Program != (Program{}) }
 
+// HasPythonSuffix tells whether the file's name ends in .py, which only that of a script need not.
+func (p *Program) HasPythonSuffix() bool { return filepath.Ext(p.File) == ".py" }
+
 // HasUnappliedISA tells whether the job has a what.isa that does not reach its program. Such a job
 // has not been opened yet, or belongs to a run that began before version 0.11.
 func (w *What) HasUnappliedISA() bool { return w.HasProgram() && w.ISA != "" && w.Program.Host == "" }
@@ -165,7 +175,7 @@ func (c *checker) checkProgram(w *What) {
 		c.addError("what.program", "is given with values in what.task, model, loss, negatives or ranker; want none there, because they describe other models")
 	}
 	p := &w.Program
-	if len(p.File) > 4096 || !isPrintable(p.File) || filepath.Ext(p.File) != ".py" {
+	if len(p.File) > 4096 || !isPrintable(p.File) || p.File == "" || !p.Script && !p.HasPythonSuffix() {
 		c.addError("what.program.file", "is %q; want a Python file, as in train.py", clipText(p.File))
 	}
 	if len(p.Source) > maxSource {
@@ -204,6 +214,10 @@ func (c *checker) checkTrainer(w *What) {
 	p := &w.Program
 	if len(p.Directory) > 4096 || !isPrintable(p.Directory) || p.Directory != "" && !p.Script {
 		c.addError("what.program.directory", "is %q; want a folder, and only with what.program.script", clipText(p.Directory))
+	}
+	isName := len(p.Module) <= 4096 && isPrintable(p.Module) && !slices.Contains(strings.Split(p.Module, "."), "")
+	if p.Module != "" && (!isName || !p.Script) {
+		c.addError("what.program.module", "is %q; expected a name as in lab.train, and only with what.program.script", clipText(p.Module))
 	}
 	switch {
 	case p.Processes == 0:

@@ -32,6 +32,7 @@ type derivation struct {
 type derivedProgram struct {
 	File        string              `json:"file"`
 	Script      bool                `json:"script,omitempty"`
+	Module      string              `json:"module,omitempty"`
 	Config      map[string][]string `json:"config,omitempty"`
 	Directory   string              `json:"directory,omitempty"`
 	Project     string              `json:"project,omitempty"`
@@ -62,7 +63,18 @@ func (d *derivation) compose(fields []byte) ([]byte, error) {
 }
 
 // outline builds a job from the command line alone. The program's trainer adds the other fields.
-func (d *derivation) outline() (spec job.Spec, _ error) {
+func (d *derivation) outline() (job.Spec, error) {
+	spec, err := d.parseCommandLine()
+	if err != nil {
+		return spec, err
+	}
+	source, err := os.ReadFile(spec.What.Program.File)
+	spec.What.Program.Source, spec.What.Program.Processes = string(source), d.nproc
+	return spec, exitcode.With(exitcode.Input, err)
+}
+
+// parseCommandLine is outline without the program's text and its processes.
+func (d *derivation) parseCommandLine() (spec job.Spec, _ error) {
 	if d.nproc < 0 || d.nproc > maxWorkersOfInit {
 		return spec, exitcode.With(exitcode.Usage, fmt.Errorf("--nproc %d: want 1 to %d", d.nproc, maxWorkersOfInit))
 	}
@@ -76,11 +88,7 @@ func (d *derivation) outline() (spec job.Spec, _ error) {
 	if err := cmp.Or(err, errHere); err != nil {
 		return spec, err
 	}
-	if spec, err = job.Parse(text, here); err != nil {
-		return spec, exitcode.With(exitcode.Input, err)
-	}
-	source, err := os.ReadFile(spec.What.Program.File)
-	spec.What.Program.Source, spec.What.Program.Processes = string(source), d.nproc
+	spec, err = job.Parse(text, here)
 	return spec, exitcode.With(exitcode.Input, err)
 }
 

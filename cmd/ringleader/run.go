@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -30,8 +29,9 @@ import (
 // runFlags are the flags of run.
 type runFlags struct {
 	derivation
-	local  localFlags
-	hasRun bool // the directory has a run with a checkpoint
+	local    localFlags
+	isModule bool // SCRIPT is the name of a module
+	hasRun   bool // the directory has a run with a checkpoint
 }
 
 // scriptJob is the job file that run leaves in the directory of the run.
@@ -53,7 +53,7 @@ directory contains the same files as with "ringleader local", and a job.yaml for
 
 --resume takes another run, such as a job of a cluster. If its training is complete,
 only the code after fit or train is left to run, and you may have edited the script.`,
-		Example: "  ringleader run train.py\n  ringleader run --nproc 4 --dir sweep-3 train.py model.lr=0.001\n" +
+		Example: "  ringleader run train.py\n  ringleader run --nproc 4 --dir sweep-3 train.py model.lr=0.001\n  ringleader run -m lab.train\n" +
 			"  ringleader run --nproc 2 --fault kill:worker:1@20 train.py\n  ringleader run --resume job-abcdefghij train.py",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			end := r.local.findOrigins(cmd.Context())
@@ -63,6 +63,7 @@ only the code after fit or train is left to run, and you may have edited the scr
 	f, l := cmd.Flags(), &r.local
 	f.SetInterspersed(false)
 	r.registerFlags(cmd)
+	f.BoolVarP(&r.isModule, "module", "m", false, "treat SCRIPT as the name of a module, as python -m does")
 	f.StringVar(&l.Dir, "dir", "ringleader-run", "DIR: directory of the run")
 	f.IntVar(&l.Workers, "workers", 0, "N: workers to start, which does not affect the weights (default: one for each process of the trainer)")
 	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: as for ringleader worker)")
@@ -75,7 +76,7 @@ only the code after fit or train is left to run, and you may have edited the scr
 
 func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) error {
 	ctx, l := cmd.Context(), &r.local
-	outline, err := r.outlineScript(script, args)
+	outline, err := r.outlineScript(ctx, script, args)
 	if err != nil {
 		return cmp.Or(l.Missing, err)
 	}
@@ -151,22 +152,6 @@ func (r *runFlags) useGPUs(names string) (end func()) {
 	return func() { opener.Environment = before }
 }
 
-// outlineScript sets the fields of the job that the command line decides.
-func (r *runFlags) outlineScript(script string, args []string) (job.Spec, error) {
-	if filepath.Ext(script) != ".py" {
-		return job.Spec{}, exitcode.With(exitcode.Usage, fmt.Errorf("SCRIPT %q: want a Python file, as in train.py", script))
-	}
-	file, errFile := filepath.Abs(script)
-	here, errHere := os.Getwd()
-	r.name = strings.TrimSuffix(filepath.Base(file), ".py")
-	r.program = derivedProgram{File: file, Script: true, Directory: here, Config: map[string][]string{"args": append([]string{}, args...)}}
-	if python, err := exec.LookPath("python3"); err == nil { // job submit may have another PATH
-		r.python = python
-	}
-	spec, err := r.outline()
-	return spec, cmp.Or(errFile, errHere, err)
-}
-
 // checkDir refuses the directory of another command before the script runs, since the script may
 // overwrite its outputs.
 func (r *runFlags) checkDir(ctx context.Context, outline job.Spec) error {
@@ -192,7 +177,7 @@ func (r *runFlags) checkDir(ctx context.Context, outline job.Spec) error {
 		return err
 	}
 	was, now := &before.What.Program, &outline.What.Program
-	if was.File != now.File || was.Config != now.Config || now.Processes != 0 && now.Processes != was.Processes {
+	if was.File != now.File || was.Module != now.Module || was.Config != now.Config || now.Processes != 0 && now.Processes != was.Processes {
 		return fmt.Errorf("has a run with another script, other arguments or another --nproc, as %s shows; "+
 			"want that command, which resumes it, or another --dir", l.jobFile)
 	}

@@ -75,6 +75,7 @@ const (
 	Pruning         = V012 // JobPruned
 	EndedMoves      = V012 // JobChanged.has_ended
 	Corrections     = V012 // jobs with what.program.corrections
+	PlainScripts    = V012 // jobs whose what.program.file lacks .py
 )
 
 // The features of workers, with the messages and fields of the protocol that they need.

@@ -25,6 +25,7 @@ var settings = []setting{
 	{"what.program.host", job.HostPortable, V011},
 	{"what.program.host", job.HostISA, V011},
 	{"what.program.corrections", "", V012},
+	{"what.program.module", "", V012},
 }
 
 // Need is the oldest release that can read a job. The zero Need allows any release.
@@ -48,6 +49,10 @@ func RecordNeed(d *logpb.Demand, s *job.Spec) {
 		case V011:
 			d.Needs011 = text
 		}
+	}
+	if p := &s.What.Program; p.Script && !p.HasPythonSuffix() && Level(d.MinLevel) < PlainScripts {
+		d.MinLevel = int32(PlainScripts)
+		d.MinLevelSetting = "what.program.file: a name without .py"
 	}
 }
 

@@ -146,6 +146,14 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
+func TestAScriptWithoutASuffixNeedsANewRelease(t *testing.T) {
+	var d logpb.Demand
+	RecordNeed(&d, parseJob(t, programJob, "what.program.script=true", "what.program.file=train"))
+	if need := ReadNeed(&d); need.Level != V012 {
+		t.Errorf("the job needs %v, expected %v", need, V012)
+	}
+}
+
 func TestOwnLevelIsTheVersion(t *testing.T) {
 	version, err := os.ReadFile("../../cmd/ringleader/VERSION")
 	if err != nil || strings.TrimSpace(string(version)) != Own.String() {

@@ -38,6 +38,7 @@ type OpenRequest struct {
 	Project         string            `json:"project"`
 	Files           map[string]string `json:"files"` // hashes of the project's modules
 	Script          bool              `json:"script"`
+	Module          string            `json:"module"`
 	Scratch         string            `json:"scratch"` // a folder for what a script writes
 	Plan            Plan              `json:"plan"`
 	OwnedByPath     bool              `json:"owned_by_path"` // see usercode/ownership.py

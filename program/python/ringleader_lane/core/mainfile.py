@@ -55,7 +55,8 @@ def compile_main(file: str, source: str) -> CodeType:
     MainFile.path = file
     MainFile.evaluated_lines = list_lines(found) if evaluates else set()
     flags = 0 if evaluates else __future__.annotations.compiler_flag
-    return compile(tree, file, "exec", flags, dont_inherit=True)
+    code: CodeType = compile(tree, file, "exec", flags, dont_inherit=True)
+    return code
 
 
 def asks_for_strings(tree: ast.Module) -> bool:

@@ -65,6 +65,7 @@ class Plan(TypedDict):
 class _OpenOptions(TypedDict, total=False):
     plan: Plan
     script: bool  # what.program.script
+    module: str  # what.program.module
     corrections: str  # see corrections.py
     owned_by_path: bool  # see usercode/ownership.py
     scratch: str  # a folder for what a script writes; it may not exist yet

@@ -21,7 +21,8 @@ from ..torch.lazy_cuda import answer_for_gpu, stay_on_host
 from ..torch.private import is_casting
 from ..trainers.attributes.folder import Folder
 from ..usercode.world import World
-from .intercepting import NO_CALL, Call, Interception, prepare_script
+from .intercepting import NO_CALL, Call, Interception
+from .starting import Script, prepare_script
 
 if TYPE_CHECKING:
     from transformers import TrainingArguments
@@ -67,7 +68,7 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
 
 
 def capture_call(
-    file: str, source: str, config: dict[str, object], scratch: str, nproc: int
+    script: Script, config: dict[str, object], scratch: str, nproc: int
 ) -> list[object]:
     """Returns what a function trainer would. The script's globals are then those of __main__."""
     outcome: queue.SimpleQueue[Call | BaseException] = queue.SimpleQueue()
@@ -90,7 +91,7 @@ def capture_call(
             outcome.put(error)
 
     os.makedirs(scratch, exist_ok=True)
-    run_script = prepare_script(file, source, config)
+    run_script = prepare_script(script, config)
     interception = Interception(park, nproc, may_use_gpu=False)
     keep_quiet(interception, scratch)
     with interception.changes, answer_for_gpu():

@@ -1,4 +1,4 @@
-"""Runs a script as __main__, and takes its call of Trainer.fit or Trainer.train."""
+"""Takes a script's call of Trainer.fit or Trainer.train."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import contextlib
 import functools
 import importlib
 import inspect
-import os
 import sys
 from collections.abc import Callable, Iterator
 from types import ModuleType
@@ -16,9 +15,7 @@ import torch
 
 from ..core.errors import Refused
 from ..core.libraries import LIGHTNING
-from ..core.mainfile import compile_main
 from ..core.patching import AfterImport, Patches, replace_attributes
-from ..core.seeds import seed_libraries
 from ..torch.lazy_cuda import has_gpu
 from ..torch.private import unwrap_compiled
 from ..trainers.lightning.checks import count_devices, list_values
@@ -215,24 +212,3 @@ def describe_fit(trainer: Any, bound: dict[str, Any]) -> Call:
     if checkpoint == "last":  # the newest one, if there is any
         checkpoint = find_last_checkpoint(trainer)
     return Call(trainer, [model, *data, arguments], checkpoint, wants_gpu(given))
-
-
-def prepare_script(file: str, source: str, config: dict[str, Any]) -> Callable[[], None]:
-    """Makes a new module __main__, and returns a function that runs the script in it."""
-    arguments = config.get("args", [])
-    if not isinstance(arguments, list) or not all(isinstance(word, str) for word in arguments):
-        raise Refused(
-            f'gets what.program.config.args {arguments!r}; want a list of texts, as in ["--lr", "0.1"]'
-        )
-    module = sys.modules["__main__"] = ModuleType("__main__")
-    module.__file__, sys.argv = file, [file, *arguments]
-    sys.path.insert(0, os.path.dirname(file))
-
-    def run_script() -> None:
-        import numpy  # noqa: F401  for its seed
-
-        # The same in each process: a random split must hold out the same examples in all.
-        seed_libraries(config.get("seed", 0))
-        exec(compile_main(file, source), vars(module))
-
-    return run_script

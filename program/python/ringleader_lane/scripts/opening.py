@@ -42,10 +42,10 @@ def reach_trainer(functions: Functions, request: OpenRequest) -> list[object]:
     if not functions.is_script:
         return call_trainer(functions, request["config"], nproc)
     from .capture import capture_call
+    from .starting import Script
 
-    parts = capture_call(
-        request["file"], request["source"], request["config"], request["scratch"], nproc
-    )
+    script = Script(request["file"], request["source"], request.get("module", ""))
+    parts = capture_call(script, request["config"], request["scratch"], nproc)
     functions.module = sys.modules["__main__"]
     return parts
 

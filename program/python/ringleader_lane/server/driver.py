@@ -29,9 +29,10 @@ from ..core.mainfile import may_need_strings
 from ..runtime.program import run_file
 from ..scripts.alone import offer_group
 from ..scripts.deriving import describe_fields, open_derived
-from ..scripts.intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
+from ..scripts.intercepting import NO_CALL, Call, Interception, wants_gpu
 from ..scripts.loading import Result, print_note
 from ..scripts.opening import call_trainer, hash_examples
+from ..scripts.starting import Script, prepare_script
 from ..state.keeper import State, read_state
 from ..torch.lazy_cuda import defer_gpu, has_gpu
 from ..torch.moving import MoveStrays
@@ -49,6 +50,12 @@ REQUESTS, ANSWERS, STATE = 4, 5, 6  # files
 # objects that stay alive, and Python's default would scan them again and again.
 STARTING_THRESHOLD = 100_000
 
+WRITE_PROGRAM = "a program with dataset, model and loss (docs/guides/trainer/programs.md)"
+OWN_LOOP = (
+    "steps an optimizer in a loop of its own, and has ended without a call of Trainer.fit or "
+    f"Trainer.train, so no job has trained; expected such a call, or {WRITE_PROGRAM}"
+)
+
 
 class Driver:
     def __init__(self) -> None:
@@ -61,6 +68,7 @@ class Driver:
         self.before_call = contextlib.ExitStack()
         self.interception = Interception(self.train, self.request["nproc"], may_use_gpu=True)
         self.has_trained = False
+        self.has_stepped = False  # the script has stepped an optimizer before its call
         self.loaded = -1  # the step of the state in its file
         self.modes = contextlib.ExitStack()  # of the code after the call
 
@@ -101,10 +109,11 @@ class Driver:
 
     def run_script(self) -> None:
         Code.file, Code.folder = self.file, os.path.dirname(self.file)
-        run = prepare_script(self.file, self.request["source"], self.config)
+        script = Script(self.file, self.request["source"], self.request["module"])
+        run = prepare_script(script, self.config)
         self.interception.install()
         sys.excepthook = print_error
-        self.before_call.enter_context(register_optimizer_step_pre_hook(self.refuse_loop))
+        self.before_call.enter_context(register_optimizer_step_pre_hook(self.note_step))
         self.before_call.enter_context(defer_gpu())
         self.before_call.callback(gc.set_threshold, *gc.get_threshold())
         self.before_call.callback(promote_objects)
@@ -124,17 +133,17 @@ class Driver:
             if not isinstance(error, SystemExit) or error.code:
                 raise
         if not self.has_trained:
-            self.leave(Refused(NO_CALL))
+            self.leave(Refused(OWN_LOOP if self.has_stepped else NO_CALL))
 
-    def refuse_loop(self, *_: Any) -> None:
-        if self.interception.is_suspended:  # in lr_find
+    def note_step(self, *_: Any) -> None:
+        """A step may search for a learning rate, or begin a loop that never reaches a trainer."""
+        if self.has_stepped or self.interception.is_suspended:  # lr_find suspends it
             return
-        self.leave(
-            Refused(
-                "steps an optimizer in a loop of its own, and ringleader run takes the place of "
-                "Trainer.fit or Trainer.train; want a program with dataset, model and loss "
-                "(docs/guides/trainer/programs.md)"
-            )
+        self.has_stepped = True
+        print_note(
+            f"{os.path.basename(self.file)} steps an optimizer before Trainer.fit or Trainer.train; "
+            "each process repeats that on the CPU, without checkpoints; if it is the training "
+            f"itself, press Ctrl-C and write {WRITE_PROGRAM}"
         )
 
     def train(self, call: Call) -> Any:

@@ -1,0 +1,1 @@
+"""A package whose script has a relative import."""

@@ -1,0 +1,41 @@
+"""Is started with -m. It tries an optimizer before fit, and exports from a ModelCheckpoint."""
+
+import dataclasses
+import pathlib
+import sys
+from typing import Any
+
+import lightning
+import torch
+
+from .net import Net
+
+
+@dataclasses.dataclass
+class Settings:
+    epochs: int = 1
+
+
+class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
+    def on_train_start(self, trainer: lightning.Trainer, module: Net) -> None:
+        module.weight.data.fill_(100)  # the job has not called the hook, so no file may show this
+
+    def on_train_epoch_end(self, trainer: lightning.Trainer, module: Net) -> None:
+        self.module = module
+        super().on_train_epoch_end(trainer, module)
+        (out / "result").write_text(f"{self.text} to {pathlib.Path(self.best_model_path).name}")
+
+    def _save_checkpoint(self, *arguments: Any) -> None:
+        super()._save_checkpoint(*arguments)
+        self.text = f"exported {self.module.weight.item()}"
+
+
+assert __name__ == "__main__"
+assert dataclasses.fields(Settings)[0].type is int
+out = pathlib.Path(sys.argv[1])
+lightning.seed_everything(1)
+torch.optim.SGD([torch.rand(1)]).step()
+trainer = lightning.Trainer(
+    accelerator="cpu", max_epochs=Settings().epochs, logger=False, callbacks=Exporter(out, "saved")
+)
+trainer.fit(Net(), torch.utils.data.DataLoader(torch.ones(8), 2))
