@@ -268,26 +268,41 @@ test-s3: deps ## run only the S3 tests, against a MinIO server, which the first 
 
 # Options for the benchmark scripts, such as BENCH="--data FOLDER --rounds 5".
 BENCH ?=
-.PHONY: bench-allreduce
-bench-allreduce: build ## compare sums and steps between machines with Gloo's and DDP's, and write docs/internals/benchmarks.md
-	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
-	[ "$$(id -u)" != 0 ] || $(MAKE) bench-wire BENCH=
+# The peers run on the newest PyTorch, unless RINGLEADER_TORCH names a Python.
+bench-python  = python=$${RINGLEADER_TORCH:-$$(scripts/python-venv.sh scripts/bench/requirements.txt)} && $$python
+bench-summary = python3 scripts/bench/summary.py
 
-.PHONY: bench-wire
-bench-wire: build ## the part of bench-allreduce with limited NICs and flows (BEFORE=binary adds a column); needs root
-	python=$$(scripts/program-python.sh) && $$python scripts/bench/wire.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
-
-.PHONY: bench-between
-bench-between: build ## compare exact32 and exact24 with DDP and Gloo on two machines (BEFORE=binary adds a column); needs root
-	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/between.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
-
-.PHONY: bench-transports
-bench-transports: build ## compare --ring-transport auto and grpc with Gloo, and write docs/internals/benchmarks.md; needs root
-	python=$$(scripts/program-python.sh) && $$python scripts/bench/transports.py --ringleader $(BIN) $(BENCH)
+# One after the other, also under make -j, so that no benchmark disturbs another.
+.PHONY: bench-readme
+bench-readme: ## measure all figures in the README's section on speed; needs root; 40 minutes
+	$(MAKE) bench-programs BENCH=
+	$(MAKE) bench-network BENCH=
+	$(MAKE) bench-start BENCH=
+	$(MAKE) bench-default-job
 
 .PHONY: bench-programs
 bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/internals/benchmarks.md; 20 minutes
-	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/programs.py --ringleader $(BIN) $(BENCH)
+	$(bench-python) scripts/bench/programs.py --ringleader $(BIN) $(BENCH)
+	$(bench-summary)
+
+.PHONY: bench-default-job
+bench-default-job: build ## compare PinnerFormer's default job with PyTorch, and write docs/internals/benchmarks.md; 10 minutes
+	$(bench-python) scripts/bench/default_job.py --ringleader $(BIN) $(BENCH)
+	$(bench-summary)
+
+.PHONY: bench-start
+bench-start: build ## time the first step on two workers beside torchrun, and write docs/internals/benchmarks.md; 4 minutes
+	python=$${RINGLEADER_TORCH:-$$(scripts/program-python.sh)} && $$python scripts/bench/start.py --ringleader $(BIN) $(BENCH)
+	$(bench-summary)
+
+.PHONY: bench-network
+bench-network: build ## compare all-reduces and steps between machines with Gloo and DDP, and write docs/internals/benchmarks.md; needs root; 7 minutes
+	$(bench-python) scripts/bench/network.py --ringleader $(BIN) $(BENCH)
+	$(bench-summary)
+
+# Other names of bench-network.
+.PHONY: bench-allreduce bench-wire bench-between bench-transports
+bench-allreduce bench-wire bench-between bench-transports: bench-network
 
 .PHONY: bench-recovery
 bench-recovery: build ## time recovery from faults beside torchft, and write docs/internals/benchmarks.md; 10 minutes
@@ -298,16 +313,16 @@ bench-serve: build ## compare the server with ONNX Runtime behind FastAPI, and w
 	python=$$(scripts/python-venv.sh scripts/bench/serving-requirements.txt) && $$python scripts/bench/serving.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-data
-bench-data: build ## measure imports and a worker's share by the size of the log, and write docs/internals/benchmarks.md; 10 minutes
+bench-data: build ## measure imports and a worker's share by the size of the log; 10 minutes
 	python3 scripts/bench/data.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-catalogue
-bench-catalogue: build ## measure import, evaluation and serving with a million items or users, and write docs/internals/benchmarks.md
+bench-catalogue: build ## measure import, evaluation and serving with a million items or users
 	python=$$(scripts/python-venv.sh scripts/bench/catalogue-requirements.txt) && $$python scripts/bench/catalogue.py --ringleader $(BIN) \
 		$(BEFORE:%=--before %) --minio $$(scripts/minio.sh) $(BENCH)
 
 .PHONY: bench
-bench: build ## compare training steps with PyTorch's, and write docs/internals/benchmarks.md; an hour, and 6 GB the first time
+bench: build ## compare PinnerFormer's steps with PyTorch's on all CPUs, in several sizes and precisions; an hour, and 6 GB the first time
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/run.py --ringleader $(BIN) $(BENCH)
 
 # The build for CPUs and GPUs, which all packages have. nvcc and the CUDA headers come from the cache.

@@ -20,7 +20,7 @@ if [ ! -e "$folder/data/dataset.json" ] || [ -n "$(find $source dataset -newer "
 fi
 rm -rf "$folder"/{peers,scripts,examples}
 mkdir "$folder/peers"
-cp --parents scripts/bench/{examples,programs,plain,turns,page}.py scripts/bench/race/*.py examples/programs/*.{py,yaml} "$folder"
+cp --parents scripts/bench/{examples,programs,races,plain,allocator,turns,page}.py scripts/bench/race/*.py examples/programs/*.{py,yaml} "$folder"
 cp scripts/peers/*.py "$folder/peers"
 cp scripts/gpu-check "$folder/gpu-check"
 cp examples/retail.yaml "$folder/job.yaml"

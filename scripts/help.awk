@@ -6,7 +6,7 @@ BEGIN { FS = ":.*## " }
   else if ($1 ~ /^(test|chaos)/) group = 3
   else if ($1 ~ /^bench/) group = 4
   else group = 2
-  lines[group] = lines[group] sprintf("  %-16s %s\n", $1, $2)
+  lines[group] = lines[group] sprintf("  %-17s %s\n", $1, $2)
 }
 
 END {

@@ -1,9 +1,9 @@
 """Measures the way from an import to the server with large catalogues, on MinIO and one thread.
-Writes docs/internals/benchmarks.md.
+Prints a table for each size, and one for the learned score.
 
     python catalogue.py --minio BINARY [--before BINARY] [--sizes small,items,users] [--limit 60]
 
---score measures only the learned score and the requests, and writes that section.
+--score measures only the learned score and the requests.
 """
 
 import argparse
@@ -165,11 +165,9 @@ def compare_search() -> str:
     )
 
 
-def format_table(heads: list[str], rows: dict[str, list[str]]) -> str:
-    rows = {"": heads, "---": ["---"] * len(heads)} | rows
-    table = "\n".join(f"| {' | '.join([name, *cells])} |" for name, cells in rows.items())
-    print(table, flush=True)
-    return table
+def print_table(heads: list[str], rows: dict[str, list[str]]) -> None:
+    lines = [[stage, *cells] for stage, cells in rows.items()]
+    print(f"\n{page.format_table(['', *heads], lines)}\n", flush=True)
 
 
 def read_version(binary: str) -> str:
@@ -184,16 +182,14 @@ def main() -> None:
     parser.add_argument("--sizes", default=",".join(SIZES))
     parser.add_argument("--limit", type=int, default=60, help="CPU seconds of an earlier command")
     parser.add_argument("--score", action="store_true", help="only the learned score and requests")
-    options, out = parser.parse_args(), ROOT / "docs/internals/benchmarks.md"
+    options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are ended
     binaries = [str(b.resolve()) for b in (options.before, options.ringleader) if b]
-    minio, method = (
-        options.minio.resolve(),
-        f"Measured on {datetime.date.today()}: {page.machine()}.",
-    )
+    minio = options.minio.resolve()
+    print(f"Measured on {datetime.date.today()}: {page.machine()}.")
     if "small" in options.sizes and not options.score:
         with contextlib.chdir(ROOT):
-            page.write(out, "search", f"{method} {compare_search()}")
+            print(compare_search())
     heads: list[str] = []
     scores: dict[str, list[str]] = {}
     for size in options.sizes.split(","):
@@ -221,15 +217,13 @@ def main() -> None:
                         run_command(binaries[-1], line, 0)
                 else:
                     rows = measure_size(*SIZES[size], chosen, options.limit)
-                    table = format_table([read_version(b) for b in chosen], rows)
-                    page.write(out, size, f"{method}\n\n{table}")
+                    print_table([f"{size}, {read_version(b)}" for b in chosen], rows)
                 for binary in binaries:
                     for stage, cell in measure_score(binary).items():
                         scores.setdefault(stage, []).append(cell)
                     version = read_version(binary)
                     heads.append("{:,} items, {:,} users, ".format(*SIZES[size]) + version)
-        load = f"The load average was {os.getloadavg()[1]:.0f}."
-        page.write(out, "score", f"{method} {load}\n\n{format_table(heads, scores)}")
+    print_table(heads, scores)
 
 
 if __name__ == "__main__":

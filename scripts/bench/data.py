@@ -2,7 +2,7 @@
 
   python data.py [--actions 1000000,5000000,25000000] [--workers 8] [--json FILE]
 
-Writes docs/internals/benchmarks.md. The largest size takes some minutes and 3 GB of memory.
+Prints a table. The largest size takes some minutes and 3 GB of memory.
 """
 import argparse, json, pathlib, subprocess, tempfile
 
@@ -18,7 +18,6 @@ def arguments():
     p.add_argument("--workers", type=int, default=8)
     p.add_argument("--json", help="where the results are kept")
     p.add_argument("--render", action="store_true", help="measure nothing, take what --json has")
-    p.add_argument("--out", default=str(ROOT / "docs/internals/benchmarks.md"))
     return p.parse_args()
 
 
@@ -51,7 +50,7 @@ def main():
         i, w = row["import"], row["worker"]
         table.append(f"| {i['actions'] / 1e6:g} M | {i['cpu_seconds']:.1f} | {1e6 * i['cpu_seconds'] / i['actions']:.1f} | {i['peak_mib']:.0f} "
                      f"| {w['cpu_seconds']:.2f} | {w['peak_mib']:.0f} | {mib(w['fetched_bytes']):.1f} of {mib(w['bytes']):.1f} | {mib(w['cache_bytes']):.1f} |")
-    page.write(o.out, "data", f"""`make bench-data` writes this table. The logs are synthetic, with 20 actions per user on average and 20,000 items without descriptions. The measured worker is one of {rows[0]['worker']['workers']} that share a
+    print(f"""The logs are synthetic, with 20 actions per user on average and 20,000 items without descriptions. The measured worker is one of {rows[0]['worker']['workers']} that share a
 job equally. It opens its data, and samples the first batch of each shard. {page.machine()}.
 
 | actions | import: CPU s | per million actions | peak MiB | worker: CPU s | peak MiB | MiB read from the store | MiB of cache |

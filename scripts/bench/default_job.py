@@ -1,13 +1,12 @@
 """Compares the job of `ringleader job init` with the same job in PyTorch, by the CPU time of a token
 on one thread. Rewrites a section of docs/internals/benchmarks.md.
 
-  python default_job.py [--data FOLDER ...] [--rounds 3] [--dry-run]
+  make bench-default-job BENCH="[--data FOLDER ...] [--rounds 3] [--dry-run]"
 
 --data adds data sets that ringleader imported to the included one.
 """
 
 import argparse
-import datetime
 import re
 import statistics
 import subprocess
@@ -22,11 +21,11 @@ import dataset
 # The flags of each of PyTorch's columns, and the batchings that it tries. Compiling one takes
 # minutes, and padding is never the fastest.
 PEERS = {
-    "PyTorch, all targets": (["--targets=all"], ["padded", "bucketed", "packed"]),
-    "PyTorch, sampled targets": (["--targets=sampled"], ["padded", "bucketed", "packed"]),
-    "the same with `torch.compile`": (["--targets=sampled", "--compile"], ["bucketed", "packed"]),
+    "PyTorch, same loss": (["--targets=all"], ["padded", "bucketed", "packed"]),
+    "PyTorch, sampled loss": (["--targets=sampled"], ["padded", "bucketed", "packed"]),
+    "sampled and compiled": (["--targets=sampled", "--compile"], ["bucketed", "packed"]),
 }
-COLUMNS = ["`job init`", "24 shards of 4 users", *PEERS]
+COLUMNS = ["`job init`", "24 shards", *PEERS]
 
 
 def arguments() -> argparse.Namespace:
@@ -36,7 +35,7 @@ def arguments() -> argparse.Namespace:
         "--data", action="append", default=[], help="folder of an imported data set (repeatable)"
     )
     p.add_argument("--rounds", type=int, default=3)
-    p.add_argument("--out", default=str(run.ROOT / "docs/internals/benchmarks.md"))
+    p.add_argument("--out", default=page.BENCHMARKS)
     p.add_argument("--dry-run", action="store_true", help="print the section, leave --out as it is")
     o = p.parse_args()
     if o.rounds < 1:
@@ -68,7 +67,7 @@ def candidates(ringleader: str, data: str) -> list[list[run.Run]]:
         "--threads",
         "1",
         "--steps",
-        "8",
+        str(dataset.BUCKETS),
         "--json",
         "-",
     ]
@@ -111,51 +110,21 @@ def measure(o: argparse.Namespace, data: str) -> list[run.Run]:
     return [variants[0] for variants in columns]
 
 
-def median_ratio(one: run.Run, first: run.Run) -> float:
-    return statistics.median(
-        token_seconds(a) / token_seconds(b)
-        for a, b in zip(one.results, first.results, strict=False)
-    )
-
-
-def section(rows: dict[str, list[run.Run]], rounds: int) -> str:
-    ours, *_, theirs = next(iter(rows.values()))
-    lines = [
-        f"Measured on {datetime.date.today()}: {page.machine()}; one thread; ringleader {ours.results[0]['program']}, {theirs.results[0]['program']}. "
-        f"Medians of {rounds} interleaved rounds, in parentheses the range.",
-        "",
-        "| data set | " + " | ".join(COLUMNS) + " | the fastest PyTorch |",
-        "|---" * (len(COLUMNS) + 2) + "|",
-    ]
-    ratios = []
+def section(rows: dict[str, list[run.Run]], o: argparse.Namespace) -> str:
+    lines = []
     for name, (first, *others) in rows.items():
-        medians = [median_ratio(other, first) for other in others]
-        ratios.append([*medians, min(medians[-len(PEERS) :])])
-        cells = [
-            f"{run.ratio(other, first, token_seconds)} {other.label}".strip() for other in others
-        ]
         micros = 1e6 * statistics.median(map(token_seconds, first.results))
-        lines.append(
-            f"| {name} | 1.00 ({micros:.0f} us) | "
-            + " | ".join(cells)
-            + f" | {ratios[-1][-1]:.2f} |"
-        )
-    lines.append(
-        "| geometric mean | 1.00 | "
-        + " | ".join(
-            f"{statistics.geometric_mean(column):.2f}" for column in zip(*ratios, strict=False)
-        )
-        + " |"
-    )
-    return "\n".join(lines)
+        ratios = [run.ratio(other, first, token_seconds) for other in others]
+        lines.append([name, f"1.00 ({micros:.0f} us)", *ratios])
+    table = page.format_table(["data set", *COLUMNS], lines)
+    timing = f"Medians of {o.rounds} rounds of {dataset.BUCKETS} steps, with their range."
+    return f"{page.describe_run(o.ringleader)} {timing}\n\n{table}"
 
 
 def main() -> None:
     o = arguments()
-    text = section(
-        {run.description(data)["name"]: measure(o, data) for data in [run.shipped(o), *o.data]},
-        o.rounds,
-    )
+    folders = [run.shipped(o), *o.data]
+    text = section({run.description(data)["name"]: measure(o, data) for data in folders}, o)
     print(text)
     if not o.dry_run:
         page.write(o.out, "default job", text)

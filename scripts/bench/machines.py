@@ -1,7 +1,7 @@
 """Network namespaces that stand for machines on one switch, with limited cards. Needs root."""
 
 import contextlib
-import json
+import ctypes
 import os
 import re
 import shutil
@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 CARD = "port"  # the interface of each machine
 FLOW_CLASSES = 256
+CLONE_NEWNET = 0x40000000
 
 
 def limit(rate: int) -> str:
@@ -32,9 +33,11 @@ class Limits(NamedTuple):
     slow_flow: int = 0  # of one flow of the first machine: see slow_one_flow
 
     def describe(self) -> str:
+        if not self.card:
+            return "unlimited"
         flow = f", each flow {self.flow:,}" if self.flow else ""
-        flow += f", one flow {self.slow_flow}" if self.slow_flow else ""
-        return f"NIC {self.card:,}{flow}" if self.card else "no limit"
+        slow_flow = f", one flow {self.slow_flow}" if self.slow_flow else ""
+        return f"{self.card:,}{flow}{slow_flow}"
 
     def list_rules(self) -> list[str]:
         """Returns the commands of tc."""
@@ -114,7 +117,15 @@ def slow_one_flow(namespace: str, rate: int) -> Iterator[None]:
         watcher.join()
 
 
-def count_sent(namespace: str) -> int:
-    """Returns the bytes that have left a machine, with all headers."""
-    text = subprocess.check_output(["ip", "-n", namespace, "-json", "-s", "link", "show", CARD])
-    return int(json.loads(text)[0]["stats64"]["tx"]["bytes"])
+def wrap_command(namespace: str, *command: object) -> list[str]:
+    """Returns a command that runs on a machine, which has the namespace's name."""
+    rename = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', namespace]
+    return ["ip", "netns", "exec", namespace, *rename, *map(str, command)]
+
+
+def enter(namespace: str) -> None:
+    """Moves the calling thread, and the threads that it starts later, to a machine's network."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    with open(f"/var/run/netns/{namespace}") as file:
+        if libc.setns(file.fileno(), CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), f"enter the network namespace {namespace}")

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import page
-from wire import HERE, ROOT, format_table
+from page import HERE, ROOT, format_table
 
 # The last run shows how much a metric varies anyway.
 RUNS = [("exact32", 1), ("exact24", 1), ("exact32", 2)]

@@ -37,6 +37,7 @@ import torch
 import torch.nn as nn
 import torch.nn.functional as F
 
+import allocator
 import dataset
 import measure
 
@@ -198,6 +199,7 @@ def expected(draw):
 
 
 def main():
+    allocator.keep_freed_memory()
     torch.set_num_threads(options.threads)
     torch.manual_seed(1)
     data = dataset.Dataset(options.data)

@@ -2,7 +2,8 @@
 
     python plain.py FOLDER
 
-FOLDER has program.py, and plain.json with the fields of Setting.
+FOLDER has program.py, and plain.json with the fields of Setting. The script forks its processes,
+unless torchrun has started them.
 """
 
 from __future__ import annotations
@@ -16,6 +17,8 @@ import runpy
 import sys
 from collections.abc import Iterator
 from typing import Any, NamedTuple
+
+import allocator
 
 
 class Setting(NamedTuple):
@@ -97,9 +100,13 @@ def main() -> None:
 
     folder = pathlib.Path(sys.argv[1])
     setting = Setting(**json.loads((folder / "plain.json").read_text()))
+    allocator.keep_freed_memory()
     rank = 0
-    while rank + 1 < setting.processes and os.fork() == 0:
-        rank += 1
+    if "TORCHELASTIC_RUN_ID" in os.environ:
+        rank = int(os.environ["RANK"])
+    else:
+        while rank + 1 < setting.processes and os.fork() == 0:
+            rank += 1
     train(folder, setting, rank)
 
 

@@ -166,20 +166,19 @@ def seconds(x):
     return f"{x:.3f}".removeprefix("0")
 
 
-def line(name, fault, trials, step, times, parts):
+def line(name, fault, step, times):
     good = [t for t in times if t is not None]
-    spread = [seconds(f(good)) for f in (min, statistics.median, max)] + [seconds(statistics.median(good) - step)] if good else ["-"] * 4
+    figures = [statistics.median(good), max(good), statistics.median(good) - step] if good else []
+    cells = [seconds(figure) for figure in figures] or ["-"] * 3
     if len(good) < len(times):
-        spread[2] = f"not within {PATIENCE} s: {len(times) - len(good)}"
-    keys = ("detection_s", "decision_s", "transfer_s", "redone_s")
-    return f"| {name} | {fault} | {trials} | {seconds(step)} | " + " | ".join(spread + [seconds(parts[k]) if parts else "" for k in keys]) + " |"
+        cells[1] = f"not within {PATIENCE} s: {len(times) - len(good)}"
+    return [name, fault, str(len(times)), seconds(step), *cells]
 
 
 def table(found):
-    lines = ["| program | fault | trials | step | min | median | max | median beyond a step | detection | decision | transfer | step after |", "|" + "---|" * 12]
-    lines += [line("Ringleader", r["fault"], r["trials"], r["step_s"], r["samples_s"], r.get("parts")) for r in found["ours"]]
-    lines += [line(name, "kill", len(p["took"]), p["step_s"], p["took"], None) for name, p in found["peer"].items()]
-    return "\n".join(lines)
+    rows = [line("Ringleader", r["fault"], r["step_s"], r["samples_s"]) for r in found["ours"]]
+    rows += [line(name, "kill", p["step_s"], p["took"]) for name, p in found["peer"].items()]
+    return page.format_table(["program", "fault", "trials", "step", "median", "max", "median beyond a step"], rows)
 
 
 def main():

@@ -1,4 +1,4 @@
-"""Prints the CPU time of a training step with each reduction, for docs/internals/benchmarks.md.
+"""Prints the CPU time of a training step with each reduction.
 
 python3 reductions.py RINGLEADER DATA
 """

@@ -1,8 +1,8 @@
 """Compares training steps of ringleader with the same steps in PyTorch on this machine. The programs
-run in turn. Writes docs/internals/benchmarks.md. `make bench` provides the Python that this script needs.
+run in turn. Prints two tables. `make bench` provides the Python that this script needs.
 
   python run.py [--rounds 3] [--data FOLDER ...] [--only step|train] [--size small|medium]
-                [--skip PATTERN] [--steps 8] [--dry-run]
+                [--skip PATTERN] [--steps 8]
 
 --data adds data sets that ringleader imported to the included one.
 """
@@ -26,8 +26,6 @@ def arguments():
     p.add_argument("--only", choices=["step", "train"])
     p.add_argument("--size", choices=list(SIZES), help="on data sets, only this size")
     p.add_argument("--skip", default="", metavar="PATTERN", help="leave out runs whose label matches, for example PyTorch.*bfloat16 where it takes a minute a step")
-    p.add_argument("--out", default=str(ROOT / "docs/internals/benchmarks.md"))
-    p.add_argument("--dry-run", action="store_true", help="print the section, leave --out as it is")
     p.add_argument("--results", default=str(CACHE / "results.json"), help="where every single result is kept")
     p.add_argument("--render", action="store_true", help="measure nothing, take what --results has")
     o = p.parse_args()
@@ -213,10 +211,7 @@ def measure(o):
 
 def main():
     o = arguments()
-    text = section(*(kept(o) if o.render else measure(o)))
-    print(text)
-    if not o.dry_run:
-        page.write(o.out, "measured", text)
+    print(section(*(kept(o) if o.render else measure(o))))
 
 
 if __name__ == "__main__":

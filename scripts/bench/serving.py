@@ -1,7 +1,7 @@
 """Compares `ringleader serve` with a Python server (serve_onnx.py) that has the same model in ONNX
 Runtime. One server runs at a time. Both answer the same requests on the same machine.
 
-  python serving.py [--run demo-run/faulted] [--data demo-run/data] [--rates 100,300,500]
+  python serving.py [--run demo-run/faulted] [--data demo-run/data] [--rates 100,500]
                     [--laps 5] [--time 10s] [--json FILE]
 
 Writes docs/internals/benchmarks.md. CPU time is that of all processes of the server.
@@ -24,7 +24,7 @@ def arguments():
     p.add_argument("--ringleader", default=str(ROOT / "bin" / "ringleader"))
     p.add_argument("--run", type=pathlib.Path, default=ROOT / "demo-run" / "faulted")
     p.add_argument("--data", type=pathlib.Path, default=ROOT / "demo-run" / "data")
-    p.add_argument("--rates", default="100,300,500", help="requests a second; the last load has no limit")
+    p.add_argument("--rates", default="100,500", help="requests a second; the last load has no limit")
     p.add_argument("--laps", type=int, default=5)
     p.add_argument("--time", default="10s", help="length of each load")
     p.add_argument("--json", help="where every single result is kept")
@@ -115,18 +115,17 @@ def measure(o):
 
 
 def table(rows):
-    """Returns a table with the median of all laps, and the ratio to the Python server."""
-    lines = ["| requests a second | server | answers a second | refused or failed | p50 | p90 | p99 | CPU ms an answer | of ONNX Runtime's |", "|---|---|---|---|---|---|---|---|---|"]
+    """Returns a table with the median of all laps."""
+    lines = ["| requests a second | server | answers a second | refused or failed | p50, ms | p99, ms | CPU ms an answer |", "|---|---|---|---|---|---|---|"]
     for rate in dict.fromkeys(row["rate"] for row in rows):
-        cost = {}
         for server in reversed(SERVERS):
             laps = [row for row in rows if row["rate"] == rate and row["server"] == server]
             middle = lambda value: statistics.median(value(row) for row in laps)
-            cost[server] = middle(lambda row: 1000 * row["cpu_s"] / row["answered"])
-            times = " | ".join(f"{middle(lambda row: row[key]):.1f} ms" for key in ("p50_ms", "p90_ms", "p99_ms"))
+            cost = middle(lambda row: 1000 * row["cpu_s"] / row["answered"])
+            times = " | ".join(f"{middle(lambda row: row[key]):.1f}" for key in ("p50_ms", "p99_ms"))
             lost = sum(row["refused"] + row["failed"] for row in laps)
-            lines.append(f"| {rate or 'as many as possible'} | {server} | {middle(lambda row: row['answered_per_s']):.0f} | {lost} | {times} "
-                         f"| {cost[server]:.2f} | {cost[server] / cost['ONNX Runtime']:.2f} |")
+            lines.append(f"| {rate or 'unlimited'} | {server} | {middle(lambda row: row['answered_per_s']):.0f} | {lost} | {times} "
+                         f"| {cost:.2f} |")
     return "\n".join(lines)
 
 

@@ -18,17 +18,23 @@ import sys
 import time
 
 TURN = 0.4  # seconds; three turns are shorter than the lease of a worker
+FEWEST_TURNS = 8  # of a race, so that short steps also meet several speeds of the machine
 
 # The last lines of a measured program: each call of loss leaves its step and its time.
 STAMPS = """
 import os, time
 plain_loss = loss
-stamps = os.open(os.path.join(os.path.dirname(__file__), "stamps"), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+stamps = os.open({file!r}, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 
 def loss(model, batch, step):
     os.write(stamps, b"%d %.6f\\n" % (step, time.monotonic()))
     return plain_loss(model, batch)
 """
+
+
+def add_stamps(source: str, folder: pathlib.Path) -> str:
+    """Returns the text of a program that leaves its stamps in a folder."""
+    return source + STAMPS.format(file=str(folder / "stamps"))
 
 
 def find_family(root: int) -> list[int]:
@@ -70,11 +76,11 @@ class Training:
             first.setdefault(int(step), float(at))
         return [first[step] for step in itertools.takewhile(first.__contains__, itertools.count())]
 
-    def await_step(self, step: int) -> float:
-        """Waits until a step has begun. Returns the seconds from the command to that moment."""
-        while len(steps := self.read_steps()) <= step:
+    def warm_up(self, steps: int) -> None:
+        """Waits until that many steps have ended, and stops the training."""
+        while len(self.read_steps()) <= steps:
             time.sleep(0.3)
-        return steps[step] - self.began
+        self.send_signal(signal.SIGSTOP)
 
     def send_signal(self, number: int) -> float:
         """Sends a signal to all processes of the training, and returns when that was."""
@@ -91,14 +97,17 @@ class Training:
         time.sleep(TURN)
         self.turns.append((began, self.send_signal(signal.SIGSTOP)))
 
-    def median_step(self) -> float:
-        """Returns the seconds of a step, without the time between turns."""
+    def list_step_seconds(self) -> list[float]:
+        """Returns the seconds of each step of the race, without the time between turns."""
         clock = [
             sum(min(at, ended) - began for began, ended in self.turns if began < at)
             for at in self.read_steps()
             if at > self.turns[0][0]
         ]
-        return statistics.median(b - a for a, b in itertools.pairwise(clock))
+        return [b - a for a, b in itertools.pairwise(clock)]
+
+    def median_step(self) -> float:
+        return statistics.median(self.list_step_seconds())
 
     def measure_memory(self) -> int:
         """Returns the bytes of all processes. A page that several share counts once."""
@@ -110,5 +119,17 @@ class Training:
         return total
 
     def end(self) -> None:
-        self.send_signal(signal.SIGKILL)
-        self.process.wait()
+        if self.process.returncode is None:  # afterwards, its id may be that of another process
+            self.send_signal(signal.SIGKILL)
+            self.process.wait()
+
+
+def take_turns(trainings: list[Training], steps: int) -> None:
+    """Starts a new race of stopped trainings, which lasts until each has made that many steps."""
+    for training in trainings:
+        training.turns.clear()
+    for training in trainings * FEWEST_TURNS:
+        training.take_turn()
+    while any(len(training.list_step_seconds()) < steps for training in trainings):
+        for training in trainings:
+            training.take_turn()

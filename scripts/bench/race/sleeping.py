@@ -31,9 +31,8 @@ class Network(nn.Module):
     def __init__(self, config):
         super().__init__()
         self.config = config
-        modules = {"first": nn.Linear(16, WIDTH), "layers": nn.ModuleList(nn.Linear(WIDTH, WIDTH) for _ in range(LAYERS))}
-        for name in sorted(modules, reverse=config["first_is_last"]):
-            self.add_module(name, modules[name])
+        self.first = nn.Linear(16, WIDTH)
+        self.layers = nn.ModuleList(nn.Linear(WIDTH, WIDTH) for _ in range(LAYERS))
 
     def forward(self, x, step):
         with open(f"{self.config['times']}/{os.getpid()}", "a") as times:
