@@ -109,7 +109,7 @@ func simulateSum(t *testing.T, net network, members, elements int) (took time.Du
 	return took
 }
 
-var scaleTable = flag.Bool("scale-table", false, "simulate rings of up to 512 members, which takes minutes, and print the table of docs/internals/benchmarks.md")
+var scaleTable = flag.Bool("scale-table", false, "simulate rings of up to 512 members, which takes minutes, and print a table of their times")
 
 // TestScale: a sum of LongSum takes hardly longer than its bytes at the speed of the links.
 func TestScale(t *testing.T) {
