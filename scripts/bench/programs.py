@@ -105,7 +105,10 @@ def parse_entry(text: str) -> Entry:
 
 def write_tables(out: Path, method: str, results: dict[Entry, Result]) -> None:
     steps = [[e.program, str(e.workers), *r.format_speeds()] for e, r in results.items()]
-    timing = f"Medians of at least {TIMED_STEPS} steps."
+    timing = (
+        f"Medians of at least {TIMED_STEPS} steps. PyTorch has Ringleader's settings of the C "
+        "allocator and, for large gradients, the faster setting of `zero_grad`."
+    )
     page.write(out, "race", f"{method} {timing}\n\n{page.format_table(STEP_TITLES, steps)}")
     rows = {entry.program: [entry.program] for entry in results}
     for entry, result in results.items():

@@ -68,8 +68,10 @@ class Training:
     def read_steps(self) -> list[float]:
         """Returns when each step has begun. The inspection also calls loss, for other steps."""
         log = (self.folder / "log").read_text()
-        if self.process.poll() is not None or "generation 2" in log:
-            sys.exit(f"a training has ended or regrouped:\n{log[-2000:]}")
+        if (status := self.process.poll()) is not None:
+            sys.exit(f"{self.process.args!r} has ended with status {status}:\n{log[-2000:]}")
+        if "generation 2" in log:
+            sys.exit(f"a training has regrouped:\n{log[-2000:]}")
         first: dict[int, float] = {}
         for line in (self.folder / "stamps").read_text().split("\n")[:-1]:
             step, at = line.split()
