@@ -10,6 +10,8 @@ import struct
 from collections.abc import Mapping
 from typing import Any
 
+from .largepages import map_aligned
+
 MAX_FILES = 253  # that Linux passes with one message
 LARGE_PART = 1 << 16  # bytes from which on a copy costs more than a system call
 
@@ -80,6 +82,6 @@ class SharedFile:
 
 def map_memory(file: int, writable: bool) -> mmap.mmap:
     """Maps a file of the worker's memory, and closes the file."""
-    memory = mmap.mmap(file, 0, prot=mmap.PROT_READ | (mmap.PROT_WRITE if writable else 0))
+    memory = map_aligned(file, mmap.ACCESS_WRITE if writable else mmap.ACCESS_READ)
     os.close(file)
     return memory

@@ -9,6 +9,8 @@ from typing import Any
 
 import numpy
 
+from .largepages import map_aligned
+
 ROW = 1024  # words of 64 bits
 KEYS = numpy.random.PCG64(1).random_raw(ROW) | numpy.uint64(1)
 
@@ -47,9 +49,7 @@ def map_parameters(file: int, hash_instead_of_mprotect: bool) -> mmap.mmap:
     A write ends this process. With hash_instead_of_mprotect, it goes to a private page.
     """
     with open(file, "rb"):
-        return mmap.mmap(
-            file, 0, access=mmap.ACCESS_COPY if hash_instead_of_mprotect else mmap.ACCESS_READ
-        )
+        return map_aligned(file, mmap.ACCESS_COPY if hash_instead_of_mprotect else mmap.ACCESS_READ)
 
 
 def drop_writes(memory: mmap.mmap) -> None:
