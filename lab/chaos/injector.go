@@ -39,6 +39,7 @@ type injector struct {
 	step        ringleader.Step                    // at which faults are being injected
 	release     []ringleader.Step                  // steps of the faults that were injected there
 	joining     *injection                         // the step waits until the gang knows of it
+	gang        gangState
 	// coordinators to restart, see restartCoordinators
 	restarts   []int
 	restarting bool
@@ -88,34 +89,10 @@ func (i *injector) HandleMessage(ctx context.Context, c *cluster.Cluster, m clus
 		delete(i.waiting, m.From)
 	case m.Name == "step":
 		return i.handleStep(ctx, c, m)
-	case i.joining != nil && m.Name == "attached" && m.From == i.joining.joiner:
-		i.joining.at = m.At
-		i.limitJoin(c)
-	case i.joining != nil && m.Name == "asked" && !i.joining.at.IsZero():
-		return i.finishJoin(ctx, c) // the gang knows of the worker
+	default:
+		return i.followJoin(ctx, c, m)
 	}
 	return nil
-}
-
-// limitJoin ends the wait for the gang to hear of a new worker, or of a job that takes one. A gang
-// that is itself being replaced does not hear of it. A new worker first opens the job's program,
-// and a short job would end meanwhile.
-func (i *injector) limitJoin(c *cluster.Cluster) {
-	joining, limit := i.joining, time.Second
-	if spec := &i.plan.Job; !i.lenient && spec.What.HasProgram() {
-		limit += time.Duration(spec.How.Deadlines.Assemble)
-	}
-	c.After(limit, func(ctx context.Context) error {
-		if i.joining != joining {
-			return nil
-		}
-		return i.finishJoin(ctx, c)
-	})
-}
-
-func (i *injector) finishJoin(ctx context.Context, c *cluster.Cluster) error {
-	i.joining = nil
-	return i.injectDue(ctx, c)
 }
 
 // handleStep measures the costs of earlier faults. When all members of the generation wait at the
@@ -125,7 +102,8 @@ func (i *injector) handleStep(ctx context.Context, c *cluster.Cluster, m cluster
 	if m.Step > i.completed {
 		i.completed, i.completedAt = m.Step, m.At
 	}
-	if !slices.ContainsFunc(i.pending, func(f fault) bool { return f.step == m.Step }) {
+	isHeld := slices.ContainsFunc(i.pending, func(f fault) bool { return f.step == m.Step })
+	if !isHeld && !slices.Contains(i.release, m.Step) {
 		return nil
 	}
 	i.waiting[m.From] = m.Event
@@ -139,6 +117,9 @@ func (i *injector) handleStep(ctx context.Context, c *cluster.Cluster, m cluster
 		return nil
 	}
 	i.step = m.Step
+	if i.joining != nil {
+		i.advanceDeafGang(c)
+	}
 	return i.injectDue(ctx, c)
 }
 
@@ -168,9 +149,13 @@ func (i *injector) injectDue(ctx context.Context, c *cluster.Cluster) error {
 		}
 		i.costs = append(i.costs, n.cost)
 	}
-	if i.joining != nil {
-		return nil
+	if i.joining == nil {
+		i.releaseWorkers(c)
 	}
+	return nil
+}
+
+func (i *injector) releaseWorkers(c *cluster.Cluster) {
 	clear(i.waiting)
 	for _, w := range c.Workers {
 		for _, step := range i.release {
@@ -178,7 +163,6 @@ func (i *injector) injectDue(ctx context.Context, c *cluster.Cluster) error {
 		}
 	}
 	i.release = nil
-	return nil
 }
 
 // measureCosts adds a completed step to the costs of the faults before it.

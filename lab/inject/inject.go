@@ -21,6 +21,7 @@ import (
 // The orders that a parent process writes to the standard input of the process, each with its
 // argument.
 const (
+	Hold    = "hold"    // STEP: a worker will wait at the step
 	Release = "release" // STEP: a worker that waits at the step continues
 
 	Disconnect = "disconnect" // [DURATION]: no network, for the duration or until Reconnect
@@ -89,6 +90,8 @@ func (i *Injector) Execute(order, argument string) bool {
 	duration, _ := time.ParseDuration(argument) // 0 if the argument is no duration
 	number, _ := strconv.ParseUint(argument, 10, 64)
 	switch order {
+	case Hold:
+		i.addHold(ringleader.Step(number))
 	case Release:
 		i.releaseStep(ringleader.Step(number))
 	case Disconnect:
@@ -164,6 +167,14 @@ func (i *Injector) WrapWorker(ctx context.Context, cfg *worker.Config) {
 	i.memory.Device = cfg.Device
 	cfg.Device = &i.memory
 	cfg.Observer = &observer{cfg.Observer, i, ctx}
+}
+
+func (i *Injector) addHold(step ringleader.Step) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.holds[step] == nil {
+		i.holds[step] = make(chan struct{})
+	}
 }
 
 func (i *Injector) releaseStep(step ringleader.Step) {
