@@ -76,6 +76,8 @@ type Opener struct {
 	Copy *project.Copy
 	// StoresFiles makes PinData capture a program's files, as Description.Copy.
 	StoresFiles bool
+	// Lender gets the program that PinData opens, for the workers of a local run. It may be nil.
+	Lender *program.Lender
 
 	files    job.StoredFiles    // names Copy for a worker, which reads it when it opens the program
 	follower *runstore.Follower // see Following

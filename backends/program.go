@@ -65,14 +65,17 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if options.Origin = origin; origin != nil {
 		defer origin.Store.Close()
 	}
-	p, err := program.Open(ctx, options)
+	if elsewhere {
+		o.Lender = nil
+	}
+	p, release, err := o.Lender.Open(ctx, options)
 	if err != nil && o.Copy != nil {
 		err = adviseOnMove(err)
 	}
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
-	defer p.Close()
+	defer release()
 	if err := p.CheckSchedule(w, step); err != nil && o.Forks {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
@@ -106,6 +109,17 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		p.CaptureFiles(selected, began)
 	}
 	return programModel{p.ModelTensors(), p.Description}, nil
+}
+
+// ForeseeScript lets o.Lender import a script's libraries while its driver derives the job. It
+// assumes what most scripts choose: the GPU if there is one, and one process unless outline has
+// more.
+func (o Opener) ForeseeScript(outline job.Spec) {
+	outline.What.Program.Processes = max(1, outline.What.Program.Processes)
+	if o.CountGPUs() > 0 {
+		o.ProgramDevice = "cuda"
+	}
+	o.Lender.Foresee(o.programOptions(outline, nil))
 }
 
 // openProgramData opens the data set of Ringleader on which a program trains. The data set is nil

@@ -24,6 +24,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 	"github.com/ringleader-dev/ringleader/internal/ringtransport"
+	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -52,6 +53,8 @@ type Config struct {
 	Lab bool
 	// Run is the directory whose StateFile says failed if this process is killed; empty: none.
 	Run string
+	// Lender has interpreters for the workers of a job with a program. It may be nil.
+	Lender *program.Lender
 }
 
 // Cluster is a set of coordinators and workers on loopback. One goroutine calls its methods.
@@ -229,7 +232,16 @@ func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 	if self, err := user.Current(); err == nil {
 		args = append(args, "--program-user", self.Username)
 	}
-	return c.startProcess(name, append(args, flags...))
+	lender, err := c.config.Lender.Connect(i)
+	if err != nil {
+		return nil, err
+	}
+	if lender == nil {
+		return c.startProcess(name, append(args, flags...))
+	}
+	defer lender.Close() // the process has its own descriptor
+	args = append(args, "--lender-fd", "3")
+	return c.startProcess(name, append(args, flags...), lender)
 }
 
 // Replace starts a new process in the place of one that has ended. The new process has the same

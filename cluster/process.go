@@ -52,7 +52,8 @@ type Message struct {
 }
 
 // startProcess starts this program with other arguments, and receives the events of the process.
-func (c *Cluster) startProcess(name string, args []string) (*Process, error) {
+// The process has the files from descriptor 3 on.
+func (c *Cluster) startProcess(name string, args []string, files ...*os.File) (*Process, error) {
 	program := c.config.Program
 	if program == "" {
 		var err error
@@ -75,6 +76,7 @@ func (c *Cluster) startProcess(name string, args []string) (*Process, error) {
 	p.cmd = exec.Command(program, append(args, "--supervised")...)
 	p.cmd.Env = append(p.cmd.Environ(), c.config.Environment...)
 	p.cmd.Stderr = logFile
+	p.cmd.ExtraFiles = files
 	// With a process group of its own the process does not receive Ctrl-C: Stop ends the processes
 	// in order.
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/program"
 )
 
 // Package backends decides from the store where a job starts. The directory of a local run only
@@ -79,6 +80,12 @@ func (o *Options) OpenJob(ctx context.Context, opener backends.Opener, show *pro
 	if opener.StoresFiles = !o.NoStoreFiles; opener.StoresFiles {
 		opener.Copy = o.Copy
 	}
+	opener.Lender = o.Lender
+	seats := program.Seats{Workers: min(o.Workers, o.Job.What.Shards), Joiners: o.Joiners}
+	if o.Job.What.HasProgram() && o.Job.How.Device == "cuda" {
+		seats.GPUs = opener.CountGPUs()
+	}
+	o.Lender.Expect(seats)
 	m, start, err := opener.OpenAtStart(ctx, &o.Job, o.requestStart(ctx, opener), noteWriter{show})
 	if m != nil {
 		o.Program, o.Notes = backends.DescribeProgram(m), append(o.Notes, m.Notes()...)

@@ -144,11 +144,12 @@ type run struct {
 // runCluster starts a cluster, runs the job, and stops the cluster.
 func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest) (err error) {
 	p := r.plan
+	p.Lender.Serve(p.Job)
 	r.cluster, err = New(Config{Dir: filepath.Join(p.Dir, "cluster"), Logs: filepath.Join(p.Dir, "logs"),
 		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat,
 		Lanes: p.Lanes, RingClear: p.RingClear, RingTransport: p.RingTransport, Environment: p.Environment, Lab: r.hook != nil,
 		OnlyPrograms: p.Job.What.HasProgram(), NeedsKernels: !p.Job.What.HasProgram(), Run: p.Dir,
-		Hang: time.Duration(p.Job.How.Deadlines.Hang)})
+		Hang: time.Duration(p.Job.How.Deadlines.Hang), Lender: p.Lender})
 	if err != nil {
 		return err
 	}

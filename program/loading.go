@@ -25,15 +25,17 @@ func openProgram(ctx context.Context, o *Options) (*pyproc.Process, Description,
 		// This limit stays: the process waits for its forks, and a GPU takes seconds to release.
 		patient.Hang = max(o.Hang, openLimit)
 	}
-	var err error
-	if patient.arithmetic, err = findArithmetic(ctx, patient); err != nil {
-		return nil, Description{}, nil, err
-	}
-	opener, err := startPython(&patient)
+	opener, loaded, err := obtainInterpreter(ctx, &patient)
 	if err != nil {
 		return nil, Description{}, nil, err
 	}
-	d, first, err := loadProgram(ctx, opener, &patient)
+	var d Description
+	var first []byte
+	if loaded != nil {
+		d, first, err = useClone(ctx, opener, &patient, loaded)
+	} else {
+		d, first, err = loadProgram(ctx, opener, &patient)
+	}
 	if err != nil {
 		err = endProcessAfter(ctx, opener, err)
 		if errors.Is(err, errLacksThreads) && !o.isApart {
@@ -43,6 +45,37 @@ func openProgram(ctx context.Context, o *Options) (*pyproc.Process, Description,
 		return nil, d, nil, err
 	}
 	return opener, d, first, nil
+}
+
+// obtainInterpreter prefers one that a Lender has prepared. loaded is nil unless it is a clone.
+func obtainInterpreter(ctx context.Context, o *Options) (opener *pyproc.Process, loaded *loadedProgram, err error) {
+	if o.takeInterpreter != nil {
+		if opener = o.takeInterpreter(o); opener != nil {
+			opener.Reconfigure(o.processConfig())
+			return opener, nil, nil
+		}
+	}
+	if o.Lender != nil && isLendable(o) {
+		if opener, loaded, err = borrowInterpreter(ctx, o); err == nil {
+			return opener, loaded, nil
+		}
+		if o.Log != nil && ctx.Err() == nil {
+			o.Log.Info("this worker loads the program itself", "reason", err)
+		}
+	}
+	if err := context.Cause(ctx); err != nil {
+		return nil, nil, err
+	}
+	opener, err = startInterpreter(ctx, o)
+	return opener, nil, err
+}
+
+// startInterpreter is startPython with the job's arithmetic.
+func startInterpreter(ctx context.Context, o *Options) (_ *pyproc.Process, err error) {
+	if o.arithmetic, err = findArithmetic(ctx, *o); err != nil {
+		return nil, err
+	}
+	return startPython(o)
 }
 
 // loader loads a program into an interpreter.
@@ -96,6 +129,7 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 		return d, nil, err
 	}
 	opener.RecordThreads(left.Threads)
+	d.loadedAt = time.Now()
 	if what.Program.Stream {
 		if d.stream, err = openStream(ctx, l, left.Native); err != nil {
 			return d, nil, err
@@ -169,7 +203,13 @@ func (l loader) inspect(ctx context.Context, sampler *Sampler, d *Description) (
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close()
+	defer func() {
+		if o.keepsFirstFile && first != nil {
+			d.firstFile = file
+		} else {
+			file.Close()
+		}
+	}()
 	answer := struct {
 		*Description
 		Sites  []site

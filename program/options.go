@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"log/slog"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -85,6 +86,13 @@ type Options struct {
 	// files. It is for a model that is trained already.
 	OnlyStoredFiles bool
 	ListsUsage      bool // with Advise: the caller will call CaptureFiles
+
+	// Lender is the result of Lender.Connect, for a worker of a local run; nil: there is none.
+	Lender *os.File
+
+	// takeInterpreter, which may be nil, returns an interpreter that waits at the gate, or nil.
+	takeInterpreter func(*Options) *pyproc.Process
+	keepsFirstFile  bool // see Description.firstFile
 
 	arithmetic         arithmetic // of What.Program.Host
 	describesProcessor bool       // the interpreter is only for findArithmetic

@@ -99,6 +99,10 @@ type Description struct {
 	usage  project.Usage // with Options.ListsUsage
 	served []string      // those of Files that Options.Copy has
 
+	loadedAt time.Time // when the loader had its data and its model
+	// firstFile has the first parameters, if Options.keepsFirstFile is set. The caller closes it.
+	firstFile *os.File
+
 	inspection time.Duration // how long the first gradients took
 	stream     *openedStream // nil without a stream
 

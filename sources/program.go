@@ -26,6 +26,7 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	options.Environment, options.Environments, options.EnvironmentsSize = o.Environment, o.Environments, o.CacheLimit.Bytes
 	options.HostProbe = host.HostProbe
 	options.Files = host.Files
+	options.Lender = o.Lender
 	if spec.What.Data == "" { // the program has a data set of its own
 		s, err := program.OpenSource(ctx, options)
 		if err != nil {

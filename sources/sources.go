@@ -6,6 +6,7 @@ package sources
 import (
 	"context"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -34,6 +35,7 @@ type Opener struct {
 	Sandbox      *sandbox.Sandbox
 	Environments string         // directory for their Python environments; empty: the user's cache
 	Debug        *program.Debug // nil: they have no terminal
+	Lender       *os.File       // see program.Options
 }
 
 // Open implements training.Open.

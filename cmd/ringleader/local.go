@@ -134,12 +134,20 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt > 0 {
 		l.Job.How.StopAt = l.stopAt
 	}
+	l.openLender()
+	defer l.Lender.Close()
 	if err := l.OpenJob(ctx, opener, show); errors.As(err, new(*backends.OpenError)) {
 		return cluster.NewReport(), fmt.Errorf("%s: %w", cluster.NameJobFile(l.jobFile), err)
 	} else if err != nil {
 		return cluster.NewReport(), err
 	}
 	return l.runLoaded(ctx, show)
+}
+
+// openLender lets the workers use what the command loads. The caller closes l.Lender.
+func (l *localFlags) openLender() {
+	l.Lender = program.NewLender()
+	l.Joiners = chaos.CountJoiners(l.faults)
 }
 
 // readJob reads the job file, or else the job that --resume has stored. If that source is gone, the

@@ -101,6 +101,11 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 	if outline.What.Program.Corrections, err = r.foreseeCorrections(ctx, outline.What.Program, trained); err != nil {
 		return err
 	}
+	l.openLender()
+	defer l.Lender.Close()
+	if trained == nil {
+		r.foreseeImports(outline)
+	}
 	driver, derived, err := r.startDriver(ctx, outline, os.Stdout, resumes)
 	if err != nil {
 		return err
@@ -122,6 +127,7 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 	w := &l.Job.What
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s trains as %s, with %d x %d examples a step\n", script, filepath.Join(l.Dir, scriptJob), w.Shards, w.UsersPerShard)
 	report, err := l.runLoaded(ctx, show)
+	l.Lender.Close() // the rest of the script may need the memory
 	if err != nil {
 		return fmt.Errorf("%w; the rest of %s has not run, and the same command resumes", err, script)
 	}
@@ -129,6 +135,15 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 		return err
 	}
 	return r.finishScript(cmd, driver, report.Checkpoint, report.Steps, l.Dir)
+}
+
+// foreseeImports lets the job's interpreters import their libraries at the same time as the driver.
+func (r *runFlags) foreseeImports(outline job.Spec) {
+	l, foreseeing := &r.local, opener
+	workers := cmp.Or(l.Workers, outline.What.Program.Processes, 1)
+	l.Lender.Expect(program.Seats{Workers: min(workers, maxWorkersOfInit), GPUs: opener.CountGPUs()})
+	foreseeing.Lender = l.Lender
+	foreseeing.ForeseeScript(outline)
 }
 
 // finishScript runs the code after fit with the last checkpoint of a run.
@@ -254,6 +269,7 @@ func (r *runFlags) openJob(ctx context.Context, derived program.Derived, show *p
 		return err
 	}
 	l.OwnsDir = !r.hasRun
+	l.Workers = cmp.Or(l.Workers, l.Job.What.Program.Processes)
 	err := l.OpenJob(ctx, opener, show)
 	if err != nil && l.Program != nil && r.hasRun && l.Resume == "" {
 		err = fmt.Errorf("--dir %s has a run that this command cannot resume; want the script and the data as they were, or another --dir. "+
@@ -262,7 +278,7 @@ func (r *runFlags) openJob(ctx context.Context, derived program.Derived, show *p
 	if err := cmp.Or(checkExamples(l.Program, derived, l.Job.What.Program.File), err); err != nil {
 		return err
 	}
-	l.Coordinators, l.Workers, l.OwnsDir = 1, cmp.Or(l.Workers, l.Job.What.Program.Processes), true
+	l.Coordinators, l.OwnsDir = 1, true
 	if err := atomicfile.MkdirAll(l.Dir, 0o777); err != nil {
 		return exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}

@@ -15,6 +15,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,6 +57,7 @@ type workerFlags struct {
 	runAs      string
 	sandbox    sandboxFlags
 	supervised bool
+	lenderFD   int // of program.Options.Lender; 0: none
 
 	sources sources.Opener // of the worker's jobs
 }
@@ -136,6 +138,8 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f.StringVar(&w.runAs, "program-user", "", "NAME: user that runs programs (default: nobody if the worker is root, else the worker's user)")
 	w.sandbox.registerFlags(f)
 	registerSupervised(cmd, &w.supervised)
+	f.IntVar(&w.lenderFD, "lender-fd", 0, "")
+	f.Lookup("lender-fd").Hidden = true
 }
 
 const maxCacheGiB = 1 << 30 // an exbibyte
@@ -194,6 +198,10 @@ func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err er
 		CacheLimit: dataset.CacheLimit{Bytes: w.cacheGiB << 30, Age: w.cacheAge},
 		Programs:   w.programs, ProgramUser: w.programUser(), ProgramDevice: w.device.Name, Environment: os.Environ(), Sandbox: confined.Sandbox,
 		Environments: confined.Environments}
+	if w.lenderFD > 0 {
+		syscall.CloseOnExec(w.lenderFD)
+		w.sources.Lender = os.NewFile(uintptr(w.lenderFD), "lender")
+	}
 	cfg.OpenSource = w.sources.Open
 	w.useKernelCache(cfg.Log)
 	if w.programs {

@@ -21,6 +21,7 @@ type Tree struct {
 	root       process      // the supervisor, or the command if it has none
 	kill       func() error // ends all processes
 	removeHome func()
+	lifeline   *os.File // the socket to the supervisor; nil without one
 }
 
 // startTree starts a command below a supervisor, which then is cmd.Process. The supervisor ends
@@ -34,7 +35,7 @@ func startTree(cmd *exec.Cmd, who account) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tree{kill: here.Close, removeHome: func() {}}
+	t := &Tree{kill: here.Close, removeHome: func() {}, lifeline: here}
 	if cmd.Cancel != nil {
 		cmd.Cancel = t.kill
 	}

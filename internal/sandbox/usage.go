@@ -10,12 +10,17 @@ import (
 // tick is the unit of times in /proc, which is USER_HZ on all architectures that Go supports.
 const tick = time.Second / 100
 
-// MeasureUsage returns what this process and its descendants use: the CPU time since the start, and
-// bytes of memory, in which a page that forks share counts once. The kernel walks the page tables,
-// so a call takes longer with more memory.
+// MeasureUsage returns what this process and those of ListHelpers use: the CPU time since the
+// start, and bytes of memory, in which a page that forks share counts once. The kernel walks the
+// page tables, so a call takes longer with more memory.
 func MeasureUsage() (cpu time.Duration, memory int64) {
-	self := readProcess(os.Getpid())
-	for _, p := range append(self.listDescendants(), self) {
+	cpu, memory = measureProcesses(readProcess(os.Getpid()).listWithDescendants())
+	borrowedCPU, borrowedMemory := measureBorrowed()
+	return cpu + borrowedCPU, memory + borrowedMemory
+}
+
+func measureProcesses(all []process) (cpu time.Duration, memory int64) {
+	for _, p := range all {
 		cpu += time.Duration(p.ticks) * tick
 		memory += p.readMemory()
 	}

@@ -209,6 +209,12 @@ func parseFault(spec string) (fault, error) {
 	return f, nil
 }
 
+// CountJoiners is countJoiners for values of --fault. RunFaults reports those that are invalid.
+func CountJoiners(specs []string) int {
+	faults, _ := parseFaults(specs)
+	return countJoiners(faults)
+}
+
 // countJoiners returns the number of workers that the faults start.
 func countJoiners(faults []fault) (n int) {
 	for _, f := range faults {

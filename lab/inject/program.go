@@ -7,30 +7,18 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/program"
 )
 
 // killUpdate kills the process that holds the state of this worker's program, if there is one.
 func killUpdate() {
-	for below := listChildren("self"); len(below) > 0; below = append(below[1:], listChildren(below[0])...) {
-		name, _ := os.ReadFile("/proc/" + below[0] + "/comm") // it may have ended
-		if pid, err := strconv.Atoi(below[0]); err == nil && strings.TrimSpace(string(name)) == program.KeeperName {
+	for _, pid := range sandbox.ListHelpers() {
+		name, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm") // it may have ended
+		if strings.TrimSpace(string(name)) == program.KeeperName {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
-}
-
-func listChildren(pid string) (children []string) {
-	statuses, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
-	if pid == "self" {
-		pid = strconv.Itoa(os.Getpid())
-	}
-	for _, path := range statuses {
-		if text, _ := os.ReadFile(path); strings.Contains(string(text), "\nPPid:\t"+pid+"\n") {
-			children = append(children, filepath.Base(filepath.Dir(path)))
-		}
-	}
-	return children
 }
 
 // flipModel flips a low bit among the first floats of the memory in which a program with its own

@@ -58,6 +58,8 @@ type output struct {
 	last      []string  // the newest lines
 	whole     int       // how many lines were passed on since one was dropped
 	lossy     bool      // a whole line was dropped
+
+	first []string // up to maxLines of those that were passed on
 }
 
 // Write never fails: a program goes on without its log.
@@ -168,7 +170,26 @@ func cleanLine(line string) string {
 	return printable.Escape(printable.HideCredentials(text))
 }
 
+// listFirstLines returns the beginning of what was passed on.
+func (o *output) listFirstLines() []string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.first)
+}
+
+// replay passes on the result of another output's listFirstLines.
+func (o *output) replay(lines []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, line := range lines {
+		o.passOn(line)
+	}
+}
+
 func (o *output) passOn(line string) {
+	if len(o.first) < maxLines {
+		o.first = append(o.first, line)
+	}
 	if o.log != nil {
 		o.log.InfoContext(daemonlog.KeepRepeats(context.Background()), line, "from", "program")
 	} else {

@@ -43,9 +43,11 @@ type Process struct {
 	tree    *sandbox.Tree  // all processes of the program; signals reach no others
 	wait    func() string  // collects the ended process, and says how it has ended
 	signal  syscall.Signal // see Signal
-	printed *output        // by all processes of the program; nil for a fork
+	printed *output        // by all processes of the program; nil for a fork that is no clone
 	crashes *os.File       // Python writes there where it was when a signal ended it
 	threads []string       // see RecordThreads
+	// isBranch is true if the tree outlives this interpreter, and so does not end its descendants.
+	isBranch bool
 
 	mu       sync.Mutex // held during a call: the process answers one request at a time
 	conn     *net.UnixConn
@@ -65,35 +67,47 @@ func newProcess(cfg Config) (p *Process, there *os.File, err error) {
 		return nil, nil, fmt.Errorf("open a socket for the program: %w", err)
 	}
 	here, there := os.NewFile(uintptr(fds[0]), "program"), os.NewFile(uintptr(fds[1]), "program")
-	defer here.Close() // FileConn makes a copy
-	conn, err := net.FileConn(here)
-	if err != nil {
+	defer here.Close()
+	if p, err = attachProcess(cfg, here); err != nil {
 		there.Close()
 		return nil, nil, err
 	}
-	p = &Process{config: cfg, conn: conn.(*net.UnixConn)}
-	p.incoming, p.outgoing = bufio.NewReaderSize(watchedConn{p}, bufferBytes), bufio.NewWriterSize(watchedConn{p}, bufferBytes)
-	if cfg.UsesGPU {
-		p.paces = paces{}
-	}
 	if p.crashes, err = MemoryFile("crashes"); err != nil {
-		conn.Close()
+		p.conn.Close()
 		there.Close()
 		return nil, nil, err
 	}
 	return p, there, nil
 }
 
+// attachProcess returns a process that is called through a copy of a socket.
+func attachProcess(cfg Config, socket *os.File) (*Process, error) {
+	conn, err := net.FileConn(socket)
+	if err != nil {
+		return nil, err
+	}
+	p := &Process{config: cfg, conn: conn.(*net.UnixConn)}
+	p.incoming, p.outgoing = bufio.NewReaderSize(watchedConn{p}, bufferBytes), bufio.NewWriterSize(watchedConn{p}, bufferBytes)
+	if cfg.UsesGPU {
+		p.paces = paces{}
+	}
+	return p, nil
+}
+
 // Fork makes a copy of the interpreter. It takes milliseconds, unless the program has handlers for
 // forks, which timeout limits.
 func (p *Process) Fork(cfg Config, timeout Timeout) (*Process, error) {
+	return p.fork(forkRequest{}, cfg, timeout)
+}
+
+func (p *Process) fork(request Request, cfg Config, timeout Timeout) (*Process, error) {
 	fork, there, err := newProcess(cfg)
 	if err != nil {
 		return nil, err
 	}
 	defer there.Close()
 	var answer struct{ Pid int }
-	err = p.Call(context.Background(), forkRequest{}, &answer, CallOptions{Timeout: timeout, Files: []*os.File{there, fork.crashes}})
+	err = p.Call(context.Background(), request, &answer, CallOptions{Timeout: timeout, Files: []*os.File{there, fork.crashes}})
 	if err == nil && !p.tree.Has(answer.Pid) { // the program's code can change the answer
 		err = &Failure{Text: fmt.Sprintf("%s: fork has returned %d, which is no process of the program; do not replace os.fork",
 			filepath.Base(cfg.Program), answer.Pid)}
@@ -123,7 +137,12 @@ func (p *Process) RecordThreads(names []string) { p.threads = names }
 
 // Kill sends a signal to the process and its group. Processes that have left the group end with the
 // interpreter.
-func (p *Process) Kill(s syscall.Signal) { p.tree.SignalGroup(p.pid, s) }
+func (p *Process) Kill(s syscall.Signal) {
+	if p.isBranch && s == syscall.SIGKILL {
+		p.tree.KillBranch(p.pid)
+	}
+	p.tree.SignalGroup(p.pid, s)
+}
 
 // End ends the process. The end of the interpreter also ends its forks.
 func (p *Process) End() { p.collect() }

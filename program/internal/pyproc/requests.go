@@ -46,6 +46,9 @@ type OpenRequest struct {
 	Stream          *Stream           `json:"stream,omitempty"`
 	Data            string            `json:"data,omitempty"` // digest of a data set of Ringleader
 	Items           int               `json:"items"`          // in its catalogue
+	// Gated stops at the gate of core/gate.py, and answers {"waits": true}. Another OpenRequest
+	// then lets the interpreter continue.
+	Gated bool `json:"gated,omitempty"`
 }
 
 // Plan has the fields of a job that a trainer of Lightning or Hugging Face has too. Python refuses

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from ringleader_lane.core.corrections import ANNOTATIONS, Corrections, begin_corrections
-from ringleader_lane.core.mainfile import USE_STRINGS, compile_main
+from ringleader_lane.core.mainfile import USE_STRINGS, run_main
 from ringleader_lane.usercode.blame import describe_error
 
 FILE = "/main.py"
@@ -20,13 +20,13 @@ SETTINGS = "import dataclasses\n@dataclasses.dataclass\nclass Settings:\n    fli
 def forget_file() -> Iterator[None]:
     yield
     begin_corrections("")
-    compile_main(FILE, "")
+    run_main(FILE, "", {})
 
 
 def run_source(source: str, corrections: str = ANNOTATIONS) -> dict[str, Any]:
     begin_corrections(corrections)
     variables: dict[str, Any] = {"__name__": __name__}
-    exec(compile_main(FILE, source), variables)
+    run_main(FILE, source, variables)
     return variables
 
 

@@ -6,6 +6,7 @@ import contextlib
 import ctypes
 import fcntl
 import gc
+import mmap
 import os
 import pickle
 import queue
@@ -21,6 +22,8 @@ from typing import Any, TypeVar, cast
 from .errors import MODULE, Refused
 
 SET_PARENT_DEATH_SIGNAL = 1  # of prctl
+CLOSE_ON_EXEC = 1  # of memfd_create
+OWN_MEMORY = "/memfd:ringleader-"  # Linux shows this before the name of create_memory_file
 
 T = TypeVar("T")
 
@@ -95,11 +98,22 @@ def reopen_file(file: int, path: str) -> None:
     os.close(own)
 
 
+def create_memory_file(name: str) -> int:
+    """Is os.memfd_create, which some builds of Python lack."""
+    marked = OWN_MEMORY.removeprefix("/memfd:") + name
+    return cast(int, ctypes.CDLL(None).memfd_create(marked.encode(), CLOSE_ON_EXEC))
+
+
+def share_with_forks(size: int) -> mmap.mmap:
+    """Returns zeroed memory in which all later forks see each other's writes."""
+    with open(create_memory_file("flags"), "rb+") as file:
+        file.truncate(size)
+        return mmap.mmap(file.fileno(), size)
+
+
 def offer_to_children(file: str, source: str) -> None:
     """Lets processes that multiprocessing spawns import the program. They get sys.path."""
-    memory = ctypes.CDLL(None).memfd_create(
-        b"program.zip", 1
-    )  # MFD_CLOEXEC; not each Python has it
+    memory = create_memory_file("program.zip")
     text = f"__file__ = {file!r}\nexec(compile({source!r}, __file__, 'exec'))\n"
     with open(memory, "wb", closefd=False) as out, zipfile.ZipFile(out, "w") as archive:
         archive.writestr(f"{MODULE}.py", text)

@@ -1,4 +1,4 @@
-"""Compiles the main file of a program or a script.
+"""Runs the main file of a program or a script.
 
 Up to version 0.11, its annotations were strings, as with "from __future__ import annotations". A
 job without the correction ANNOTATIONS still gets them that way.
@@ -12,11 +12,11 @@ import linecache
 import re
 import traceback
 from collections.abc import Iterator
-from types import CodeType
 from typing import ClassVar, NamedTuple
 
 from .corrections import ANNOTATIONS, Corrections
 from .errors import Code
+from .gate import run_preamble
 
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef
 # With these names, code can reach a function or a module's annotations without naming them.
@@ -44,19 +44,24 @@ class MainFile:
     evaluated_lines: ClassVar[set[int]] = set()  # those with an annotation that is no string
 
 
-def compile_main(file: str, source: str) -> CodeType:
-    """Returns the code of the user's main file. Tracebacks show its lines."""
+def run_main(file: str, source: str, namespace: dict[str, object]) -> None:
+    """Runs the user's main file. Tracebacks show its lines."""
     linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
     tree = ast.parse(source, file)
+    rest = run_preamble(file, tree, namespace)  # the corrections may be known only afterwards
+    flags = choose_flags(file, source, tree)
+    exec(compile(ast.Module(rest, []), file, "exec", flags, dont_inherit=True), namespace)
+
+
+def choose_flags(file: str, source: str, tree: ast.Module) -> int:
+    """Returns the compiler's flags, and records what they mean for the file."""
     found = [] if asks_for_strings(tree) else list(list_annotations(tree, tree))
     if not are_unreachable(found, tree, source):
         Corrections.relevant.add(ANNOTATIONS)
     evaluates = ANNOTATIONS in Corrections.applied
     MainFile.path = file
     MainFile.evaluated_lines = list_lines(found) if evaluates else set()
-    flags = 0 if evaluates else __future__.annotations.compiler_flag
-    code: CodeType = compile(tree, file, "exec", flags, dont_inherit=True)
-    return code
+    return 0 if evaluates else __future__.annotations.compiler_flag
 
 
 def asks_for_strings(tree: ast.Module) -> bool:

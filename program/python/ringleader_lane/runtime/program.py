@@ -19,8 +19,9 @@ from ..core.corrections import begin_corrections
 from ..core.errors import MODULE, NotFinite, Refused, list_some, refuse_state
 from ..core.fingerprint import checksum
 from ..core.functions import Functions, Gathered, Loss, read_number
+from ..core.gate import Gate
 from ..core.gpu import refuse_shortage
-from ..core.mainfile import compile_main
+from ..core.mainfile import run_main
 from ..core.messages import (
     Evaluated,
     ModelRequest,
@@ -46,6 +47,7 @@ from ..step.variables import GlobalNumbers
 from ..trainers.unrepeated import describe_answer
 from ..usercode.accesses import accesses
 from ..usercode.modules import Modules, add_to_path
+from ..usercode.ownership import revise_ownership
 from ..usercode.paths import seen_paths, written_paths
 from ..usercode.withheld import watch_environment
 from .loading import watch_loading
@@ -66,8 +68,16 @@ PROGRESS_INTERVAL = 0.05  # seconds between two notices that examples arrive
 class Program:
     """What the worker asks of a program."""
 
-    def __init__(self, request: OpenRequest, files: Iterable[int]) -> None:
-        """Opens the data set. files has the sequences of a data set of Ringleader, if it has one."""
+    def __init__(
+        self,
+        request: OpenRequest,
+        files: Iterable[int],
+        await_turn: Callable[[], OpenRequest] | None = None,
+    ) -> None:
+        """Opens the data set. files has the sequences of a data set of Ringleader, if it has one.
+
+        await_turn is called at the gate, and returns the request with which the opening continues.
+        """
         self.tell: Callable[[Notice], None] = lambda _: None  # sends a message before the answer
         self.next_notice = 0.0  # the time from which on the worker is told that examples arrive
         self.file: str = request["file"]
@@ -94,6 +104,8 @@ class Program:
         self.source: str = request["source"]
         add_to_path(self.file, request["project"])
         self.modules = Modules(self.file, request["files"])
+        if await_turn:
+            Gate.wait = lambda: self.complete_request(request, await_turn())
         with watch_loading(self.seed, self.device):
             self.functions = load_functions(request)
             if self.functions.is_script or (
@@ -111,6 +123,17 @@ class Program:
             self.functions.restore_generators = save_generators(self.seed)
             self.data = self.open_data(request.get("stream"))
         self.numbers = GlobalNumbers(self.module)
+
+    def complete_request(self, request: OpenRequest, final: OpenRequest) -> None:
+        """Takes over the fields that no import can use: see describeImports in headstart.go."""
+        request["plan"] = final["plan"]
+        request["owned_by_path"] = final["owned_by_path"]
+        self.shards = final["shards"]
+        self.modules.submitted = final["files"]
+        begin_corrections(final["corrections"])
+        if request["script"]:
+            revise_ownership(final["owned_by_path"])
+            self.seed = self.functions.seed = self.functions.job_seed = final["seed"]
 
     def open_network(self, request: ModelRequest) -> None:
         """Ends the opening. The steps of the job may follow from the data set."""
@@ -429,5 +452,6 @@ def run_file(file: str, source: str) -> types.ModuleType:
     module = types.ModuleType(MODULE)
     module.__file__ = file
     sys.modules[MODULE] = module
-    exec(compile_main(file, source), module.__dict__)
+    if source:  # a script runs later, and must not pass the gate before its imports
+        run_main(file, source, module.__dict__)
     return module

@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.mainfile import compile_main
+from ..core.mainfile import run_main
 from ..core.seeds import seed_libraries
 
 
@@ -45,7 +45,7 @@ def prepare_script(script: Script, config: dict[str, Any]) -> Callable[[], None]
         seed_libraries(config.get("seed", 0))
         if main.__package__:
             importlib.import_module(main.__package__)
-        exec(compile_main(script.file, script.source), vars(main))
+        run_main(script.file, script.source, vars(main))
 
     return run_script
 

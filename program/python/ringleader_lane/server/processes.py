@@ -28,6 +28,7 @@ from ..core.errors import (
 )
 from ..core.filemessages import ServeFilesRequest
 from ..core.gpu import is_gpu_broken
+from ..core.loanmessages import AdoptRequest, CloneRequest, Sharing
 from ..core.messages import (
     DebugRequest,
     Empty,
@@ -53,7 +54,9 @@ from ..usercode.modules import add_to_path
 from ..usercode.stored import stored
 from ..usercode.storedimports import serve_imports
 from ..usercode.storedreads import needs_redirection, serve_reads
+from ..usercode.variables import JOB_ID, has_asked_for_job
 from ..usercode.world import World
+from .sharing import ScriptFolder, describe_sharing
 
 Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
 
@@ -72,9 +75,7 @@ def main() -> None:
     )
     sys.path.pop(0)  # the place of this package
     os.dup2(2, 1)  # what the program prints goes to the worker's log
-    opener = Opener(control)
-    serve(control, functools.partial(getattr, opener), lambda: opener.file)
-    opener.end_lanes()
+    Opener(control).serve_worker()
 
 
 class Opener:
@@ -86,6 +87,8 @@ class Opener:
         self.program: Program
         self.file = ""
         self.lanes: set[int] = set()
+        self.clones: set[int] = set()
+        self.script_folder: ScriptFolder | None = None
         self.compilations = Compilations()
 
     def divert_writes(self, request: DivertWritesRequest) -> Empty:
@@ -93,11 +96,15 @@ class Opener:
         return {}
 
     def serve_files(self, request: ServeFilesRequest) -> Empty:
-        stored.load(request)
-        if "module" in stored.roles.values():
-            serve_imports()
-        if needs_redirection():
-            serve_reads()
+        """May also come at the gate, and in a clone, which has loaded the program."""
+        with stored.patches.suspend_patches():  # these reads are not the program's
+            stored.load(request)
+            if "module" in stored.roles.values():
+                serve_imports()
+            if needs_redirection():
+                serve_reads()
+        if hasattr(self, "program"):
+            self.program.modules.keep_lines()
         return {}
 
     def describe_processor(self, _: Empty) -> Mapping[str, object]:
@@ -113,8 +120,13 @@ class Opener:
         self.file = request["file"]
         # serve notices the end of the worker, but not before the program is open.
         end_with_parent(self.worker)
-        self.program = Program(request, files)
+        wait = None
+        if request.get("gated"):  # until its turn, this process only saves time
+            wait = functools.partial(await_turn, self, prefer_in_shortage())
+        self.program = Program(request, files, wait)
         program, is_script = self.program, self.program.functions.is_script
+        if is_script:
+            self.script_folder = ScriptFolder(request["scratch"])
         sampled = hash_examples(program.functions.owner) if is_script else ""
         return {"examples": len(program.data), "joint": program.is_joint, "sampled": sampled}
 
@@ -175,10 +187,37 @@ class Opener:
         self.lanes.add(pid)
         return {"pid": pid}
 
+    def describe_sharing(self, _: Empty) -> Sharing:
+        return describe_sharing()
+
+    def clone(self, request: CloneRequest, socket: int, crashes: int) -> ProcessId:
+        """Forks another loader, for a worker of a local run."""
+        if self.script_folder:
+            self.script_folder.prepare_clone(request["is_guest"])
+        parent = os.getpid()
+        sys.stdout.flush()
+        gc.freeze()
+        pid = os.fork()
+        if pid == 0:
+            run_clone(self, request, socket, crashes, parent)
+        os.close(socket)
+        os.close(crashes)
+        self.clones.add(pid)
+        return {"pid": pid}
+
+    def adopt(self, request: AdoptRequest, output: int) -> Empty:
+        """Is the first request of a worker that has borrowed this process."""
+        for stream in (1, 2):
+            os.dup2(output, stream)
+        os.close(output)
+        os.environ[JOB_ID] = request["job"]
+        return {}
+
     def wait(self, request: ProcessId) -> Ended:
-        """Says how a lane has ended."""
+        """Says how a lane or a clone has ended."""
         _, status = os.waitpid(request["pid"], 0)
         self.lanes.discard(request["pid"])
+        self.clones.discard(request["pid"])
         code = os.waitstatus_to_exitcode(status)
         if code >= 0:
             return {"how": f"exit status {code}; {DO_NOT_EXIT}", "signal": 0}
@@ -187,23 +226,58 @@ class Opener:
             how += f"; if the machine had no memory left, {USE_LESS_MEMORY}"
         return {"how": how, "signal": -code}
 
-    def end_lanes(self) -> None:
-        """Ends the lanes, and the processes that they have started."""
+    def serve_worker(self) -> None:
+        """Answers requests until the worker has gone, and then ends the lanes with their groups."""
+        serve(self.control, functools.partial(getattr, self), lambda: self.file)
         for pid in self.lanes:
             os.killpg(pid, signal.SIGKILL)
+        for pid in self.clones:  # stopping workers store their state even if the command is killed
+            os.waitpid(pid, 0)
+
+
+def await_turn(opener: Opener, usual_preference: str) -> OpenRequest:
+    """Answers requests at the gate, and returns the one that continues the opening."""
+    opener.control.send({"waits": not has_asked_for_job()})
+    while True:
+        request, files = opener.control.receive()
+        if request is None:
+            os._exit(0)
+        if request["op"] == "open":
+            prefer_in_shortage(usual_preference)
+            return cast(OpenRequest, request)
+        opener.control.send(getattr(opener, request["op"])(request, *files))
+
+
+def run_clone(opener: Opener, request: CloneRequest, socket: int, crashes: int, parent: int) -> NoReturn:
+    try:
+        opener.control.close()
+        opener.control = Channel(socket)
+        opener.clones.clear()
+        detach_fork(crashes, parent)
+        opener.program.modules.submitted = request["files"]
+        if opener.script_folder and request["is_guest"]:
+            opener.script_folder.mount_copy()
+        opener.serve_worker()
+    finally:
+        os._exit(0)
+
+
+def detach_fork(crashes: int, parent: int) -> None:
+    """Prepares a lane or a clone for a worker's control."""
+    outlive_sigterm()
+    os.setsid()  # a group for the processes that the program starts
+    end_with_parent(parent)
+    faulthandler.enable(crashes, all_threads=False)
+    trace_exits(crashes)
 
 
 def run_lane(
     program: Program, heritage: Heritage, socket: int, crashes: int, parent: int
 ) -> NoReturn:
     """Computes for the worker in a copy of the process that has opened the program."""
-    outlive_sigterm()
-    os.setsid()  # a group for the processes that the program starts
-    end_with_parent(parent)
+    detach_fork(crashes, parent)
     prefer_in_shortage()
     keep_memory()
-    faulthandler.enable(crashes, all_threads=False)
-    trace_exits(crashes)
     from .lane import Lane  # it imports NumPy, which must come after the program's own imports
 
     channel, lane = Channel(socket), Lane(program)
@@ -254,10 +328,16 @@ def admit_sigterm() -> None:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
 
 
-def prefer_in_shortage() -> None:
-    """Makes the kernel end this process before the worker if the machine has no memory left."""
-    with open("/proc/self/oom_score_adj", "w", encoding="ascii") as file:
-        file.write("1000")
+def prefer_in_shortage(preference: str = "1000") -> str:
+    """Makes the kernel end this process first if the machine has no memory left.
+
+    It returns the preference that the process had before.
+    """
+    with open("/proc/self/oom_score_adj", "rb+", buffering=0) as file:
+        before = file.read().decode()
+        file.seek(0)
+        file.write(preference.encode())
+    return before
 
 
 def keep_memory() -> None:

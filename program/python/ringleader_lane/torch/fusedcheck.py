@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import mmap
 import os
 from collections.abc import Callable
 from typing import Any
@@ -10,6 +9,7 @@ from typing import Any
 import numpy
 import torch
 
+from ..core.copies import share_with_forks
 from ..core.errors import Refused
 from ..core.gpu import is_gpu_broken
 from ..core.offloadmessages import MeanRequest, UpdateVectorsRequest
@@ -30,7 +30,7 @@ TABLE = (TILE_ROWS + 1) * ROW  # elements that fill a whole and a partial tile o
 
 # A kernel that faults ends its process. This byte tells the next process not to try again. The
 # loader imports this module, so all of its forks share the byte.
-has_faulted = mmap.mmap(-1, 1)
+has_faulted = share_with_forks(1)
 
 
 def start_kernels(device: torch.device, tell_note: Callable[[str], None]) -> None:

@@ -35,6 +35,17 @@ def read_content(path: str, limit: int | None = None) -> bytes | None:
         return None
 
 
+def read_stamp(path: str) -> object:
+    """Returns a value that changes with a file's content, or None if it is no regular file."""
+    try:
+        status = os.stat(path)
+    except (OSError, ValueError):
+        return None
+    if not stat.S_ISREG(status.st_mode):
+        return None
+    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+
+
 class Accesses:
     """The audit hook in paths.py fills this in."""
 
@@ -44,6 +55,8 @@ class Accesses:
         self.relative: set[str] = set()  # those of read that were named from that directory
         self.written: set[str] = set()
         self.listed: set[str] = set()
+        self.temporary: set[str] = set()  # the files and folders that tempfile has named
+        self.stamps: dict[str, object] = {}  # of those of read, from their first opening
         # The user may edit a file between the program's read and the end of the loading.
         self.first_contents: dict[str, bytes | None] = {}
         self.groups = collections.Counter[tuple[str, int]]()
@@ -58,10 +71,16 @@ class Accesses:
         paths.add(path)
         if flags & WRITING:
             return
+        self.stamps[path] = read_stamp(path)
         if not os.path.isabs(name) and os.getcwd() == self.directory:
             self.relative.add(path)
         if self.groups[group] <= MAX_REMEMBERED:
             self.first_contents[path] = read_content(path, MAX_SIZE)
+
+    def has_changed_input(self) -> bool:
+        """Tells whether a file that the loading has only read has changed since."""
+        inputs = self.stamps.keys() - self.written
+        return any(read_stamp(path) != self.stamps[path] for path in inputs)
 
 
 accesses = Accesses()

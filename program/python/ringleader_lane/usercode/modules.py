@@ -14,6 +14,7 @@ from importlib.util import decode_source
 from types import CodeType
 
 from ..core.errors import Code, Refused
+from ..core.gate import pass_gate
 from ..core.messages import Import
 from .accesses import accesses
 from .imports import describe_loose, list_imports, parse_imports
@@ -39,6 +40,8 @@ class Modules:
             self.origins.setdefault(loader.name, set()).add(path)
             if is_generated(loader.name, path):
                 accesses.written.add(path)
+            elif is_portable(path):
+                pass_gate()
             self.check_module(path)
             self.loose.update(describe_loose(loader.name, path))
             if stored.serves(path):
@@ -46,6 +49,12 @@ class Modules:
             return get_code(loader, name)
 
         SourceFileLoader.get_code = check_and_get_code  # type: ignore[assignment,method-assign]
+
+    def keep_lines(self) -> None:
+        """Makes tracebacks show the imported text of the stored modules, as load_stored does."""
+        for path, text in (self.imported | self.outside).items():
+            if stored.serves(path):
+                cache_lines(path, text)
 
     def name_file(self, path: str) -> str:
         return os.path.relpath(path, os.path.dirname(self.file))
@@ -97,18 +106,27 @@ class Modules:
                     yield from filter(is_own, list_files(start, name))
 
 
+def find_template_folder() -> str:
+    """Returns the temporary folder in which PyTorch writes a module when it is imported, or ""."""
+    generator = sys.modules.get("torch.distributed.nn.jit.instantiator")
+    return getattr(generator, "INSTANTIATED_TEMPLATE_DIR_PATH", "")
+
+
 def is_generated(name: str, path: str) -> bool:
     """Recognizes the modules that PyTorch writes during a step, when no audit hook is watching."""
-    generator = sys.modules.get("torch.distributed.nn.jit.instantiator")
-    is_template = os.path.dirname(path) == getattr(generator, "INSTANTIATED_TEMPLATE_DIR_PATH", "")
+    is_template = os.path.dirname(path) == find_template_folder()
     return is_template or (name.startswith("torch._inductor.") and is_portable(path))
+
+
+def cache_lines(file: str, text: bytes) -> None:
+    linecache.cache[file] = len(text), None, io.StringIO(decode_source(text)).readlines(), file
 
 
 def load_stored(file: str, load_live: Callable[[], CodeType | None]) -> CodeType | None:
     """Returns the code of a stored module, and makes tracebacks show its lines."""
     path = os.path.abspath(file)
     text = stored.read_file(path)
-    linecache.cache[file] = len(text), None, io.StringIO(decode_source(text)).readlines(), file
+    cache_lines(file, text)
     if not stored.differs(path):  # its cached bytecode saves the compilation
         with contextlib.suppress(OSError, SyntaxError):  # it is being edited at this moment
             code = load_live()

@@ -55,6 +55,13 @@ def begin_ownership(by_path: bool) -> None:
     Ownership.adopted, Ownership.by_path, Ownership.path_matters = set(), by_path, False
 
 
+def revise_ownership(by_path: bool) -> None:
+    """Changes the rule of a loader that has only imported libraries so far."""
+    if Ownership.path_matters and by_path != Ownership.by_path:
+        raise RuntimeError("the imports depend on which code counts as the user's")
+    Ownership.by_path = by_path
+
+
 def settle_ownership() -> None:
     """Ends the loading. A job keeps the rule of version 0.7 only if it depends on it by now."""
     Ownership.by_path &= Ownership.path_matters

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import functools
 import io
 import os
 import sys
 from collections.abc import Callable
 from importlib.machinery import SourceFileLoader
+from types import ModuleType
 
-from ..core.patching import AfterImport, Patches, replace_attributes
+from ..core.patching import AfterImport, Patches, rebind_functions, replace_attributes
 from .accesses import WRITING, make_absolute
 from .aliases import patch_aliases
 from .diversion import IMITATIONS, PATCHES, Arguments, Entries, Function, Path, imitate
@@ -136,8 +138,9 @@ def needs_redirection() -> bool:
     return any(stored.differs(stored.name_live(path)) for path in stored.roles)
 
 
+@functools.cache
 def serve_reads() -> None:
-    """Patches this process and its forks."""
+    """Patches this process and its forks, once."""
     divert = stored.patches.divert_paths
     for module in (builtins, io):
         divert(module, "open", file=for_mode, mode=None)
@@ -155,10 +158,19 @@ def serve_reads() -> None:
     patch_aliases(IMITATIONS)
     patch_package_data()
     libraries: Patches = {
-        "safetensors": lambda m: divert(m, "safe_open", filename=for_reading),
+        "safetensors": patch_safetensors,
         "tokenizers": lambda m: divert(m.Tokenizer, "from_file", path=for_reading),
     }
+    for name in libraries.keys() & sys.modules.keys():
+        libraries[name](sys.modules[name])
     sys.meta_path.insert(0, AfterImport(libraries))
+
+
+def patch_safetensors(module: ModuleType) -> None:
+    """Also reaches the libraries that have already imported the function by its name."""
+    plain = module.safe_open
+    stored.patches.divert_paths(module, "safe_open", filename=for_reading)
+    rebind_functions({id(plain): module.safe_open})
 
 
 def patch_package_data() -> None:
