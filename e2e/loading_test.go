@@ -3,6 +3,7 @@ package e2e
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -292,17 +293,13 @@ except FileExistsError:
 func TestInterruptionDuringImports(t *testing.T) {
 	t.Parallel()
 	j := newCountedJob(t, "import library\n", "")
-	pids := filepath.Join(j.dir, "pids")
-	noError(t, syscall.Mkfifo(pids, 0o600))
-	importers, err := os.OpenFile(pids, os.O_RDWR, 0)
-	noError(t, err)
-	defer importers.Close()
-	j.installLibrary(fmt.Sprintf("import os, signal\nos.write(os.open(%q, os.O_WRONLY), b'%%d\\n' %% os.getpid())\nsignal.pause()", pids))
+	importers := j.makePipe("pids")
+	j.installLibrary(fmt.Sprintf("import os, signal\nos.write(os.open(%q, os.O_WRONLY), b'%%d\\n' %% os.getpid())\nsignal.pause()", importers.Name()))
 	cmd := exec.CommandContext(t.Context(), program, "local", j.file, "--dir", filepath.Join(j.dir, "run"))
 	cmd.Env = append(os.Environ(), j.environment...)
 	noError(t, cmd.Start())
 	var first, second int
-	_, err = fmt.Fscan(importers, &first, &second)
+	_, err := fmt.Fscan(importers, &first, &second)
 	noError(t, cmp.Or(err, cmd.Process.Signal(os.Interrupt)))
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 130 {
 		t.Errorf("the command has ended with %v, expected exit code 130", err)
@@ -353,4 +350,37 @@ func TestEachWorkerHasItsScriptFolder(t *testing.T) {
 	} else {
 		j.expectLoads(5) // the third worker loads the script at its start, and at its restart
 	}
+}
+
+// The imports end only when the command's interpreter and that of each GPU are in them.
+func TestInterpretersOfGPUsImportTogether(t *testing.T) {
+	t.Parallel()
+	j := newCountedJob(t, "import library\n", `record("gpus", library.GPU + ":" + str("RINGLEADER_JOB_ID" in os.environ))`)
+	arrivals := j.makePipe("arrivals")
+	departures := j.makePipe("departures")
+	j.installLibrary(fmt.Sprintf(`import os
+GPU = os.environ["CUDA_VISIBLE_DEVICES"]
+os.write(os.open(%q, os.O_WRONLY), b"x")
+os.read(os.open(%q, os.O_RDONLY), 1)`, arrivals.Name(), departures.Name()))
+	go func() {
+		tickets := make([]byte, 3)
+		if _, err := io.ReadFull(arrivals, tickets); err == nil {
+			_, _ = departures.Write(tickets) // a failure shows in the run
+		}
+	}()
+	j.environment = append(j.environment, "CUDA_VISIBLE_DEVICES=4,7")
+	j.train("--workers", "2", "--set", "how.device=cuda")
+	if seen := slices.Sorted(slices.Values(j.takeRecords("gpus"))); !slices.Equal(seen, []string{"4:False", "4:True", "7:True"}) {
+		t.Errorf("the interpreters have seen these GPUs and job ids: %q", seen)
+	}
+}
+
+// makePipe creates a named pipe in the job's folder, and opens both of its ends.
+func (j *countedJob) makePipe(name string) *os.File {
+	path := filepath.Join(j.dir, name)
+	noError(j.T, syscall.Mkfifo(path, 0o600))
+	pipe, err := os.OpenFile(path, os.O_RDWR, 0)
+	noError(j.T, err)
+	j.Cleanup(func() { pipe.Close() })
+	return pipe
 }
