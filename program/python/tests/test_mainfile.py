@@ -37,6 +37,31 @@ def test_annotations_are_strings_only_without_the_correction() -> None:
     assert run_source("from __future__ import annotations\n" + source)["kind"] == "bool"
 
 
+@pytest.mark.parametrize("other_code", ["", SETTINGS])
+def test_no_annotation_fails_after_the_loading_for_a_name_of_type_checkers(other_code: str) -> None:
+    source = """
+from typing import TYPE_CHECKING
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+def evaluate():
+    def error(x: NDArray) -> list[NDArray]:
+        return 7
+    return error(1)
+"""
+    assert run_source(other_code + source)["evaluate"]() == 7
+
+
+def test_defined_annotations_in_functions_are_evaluated() -> None:
+    source = """
+def make(kind):
+    class Row:
+        x: kind
+        y: Missing
+    return Row
+"""
+    assert run_source(source)["make"](int).__annotations__ == {"x": int, "y": "Missing"}
+
+
 @pytest.mark.parametrize(
     ("source", "is_relevant"),
     [
@@ -67,8 +92,8 @@ def test_a_job_needs_the_correction_if_code_can_see_an_annotation(
 @pytest.mark.parametrize(
     ("source", "may_need_strings"),
     [
-        ("x: Later = 1", True),
-        ("x: len[int] = 1", True),
+        ("class Row:\n    x: Later = 1", True),
+        ("class Row:\n    x: len[int] = 1", True),
         (SETTINGS + "{'bool': bool}[dataclasses.fields(Settings)[0].type]", True),
         (FUNCTION + "missing", False),
         ("from __future__ import annotations\nx: int = missing", False),

@@ -8,6 +8,7 @@ from __future__ import annotations
 import __future__
 
 import ast
+import builtins
 import linecache
 import re
 import traceback
@@ -19,6 +20,7 @@ from .errors import Code
 from .gate import run_preamble
 
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef
+ONLY_FOR_CHECKERS = "TYPE_CHECKING", "typing.TYPE_CHECKING"
 # With these names, code can reach a function or a module's annotations without naming them.
 REFLECTION = re.compile(
     r"\b(__annotations__|get_annotations|get_type_hints|__dict__|__import__|import_module"
@@ -58,7 +60,10 @@ def choose_flags(file: str, source: str, tree: ast.Module) -> int:
     found = [] if asks_for_strings(tree) else list(list_annotations(tree, tree))
     if not are_unreachable(found, tree, source):
         Corrections.relevant.add(ANNOTATIONS)
-    evaluates = ANNOTATIONS in Corrections.applied
+    # A job records only a relevant correction, and its first loader must be like the later ones.
+    evaluates = ANNOTATIONS in Corrections.applied & Corrections.relevant
+    if evaluates:
+        quote_undefined(tree)
     MainFile.path = file
     MainFile.evaluated_lines = list_lines(found) if evaluates else set()
     return 0 if evaluates else __future__.annotations.compiler_flag
@@ -81,6 +86,44 @@ def list_annotations(parent: ast.AST, scope: ast.AST) -> Iterator[Annotation]:
         if not isinstance(node, ast.expr):
             is_scope = isinstance(node, (*FUNCTIONS, ast.ClassDef))
             yield from list_annotations(node, node if is_scope else scope)
+
+
+def quote_undefined(tree: ast.Module) -> None:
+    """Keeps an annotation a string if it could only raise a NameError inside of a function.
+
+    That may happen long after the loading, when the job can no longer fall back to strings.
+    """
+    bound = {*dir(builtins), *list_bound_names(tree)}
+    if "*" in bound:
+        return
+    for function in (node for node in ast.walk(tree) if isinstance(node, FUNCTIONS)):
+        for node in (node for statement in function.body for node in ast.walk(statement)):
+            for field in "annotation", "returns":
+                expression = getattr(node, field, None)
+                if expression is not None and not list_names(expression) <= bound:
+                    text = ast.Constant(ast.unparse(expression))
+                    setattr(node, field, ast.copy_location(text, expression))
+
+
+def list_names(expression: ast.expr) -> set[str]:
+    return {node.id for node in ast.walk(expression) if isinstance(node, ast.Name)}
+
+
+def list_bound_names(node: ast.AST) -> Iterator[str]:
+    """Yields the names that any scope binds at run time, and "*" for an import of all names."""
+    children = list(ast.iter_child_nodes(node))
+    if isinstance(node, ast.If) and ast.unparse(node.test) in ONLY_FOR_CHECKERS:
+        children = [*node.orelse]
+    elif isinstance(node, ast.alias):
+        yield node.asname or node.name.partition(".")[0]
+    elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+        yield node.id
+    elif isinstance(node, ast.arg):
+        yield node.arg
+    elif isinstance(name := getattr(node, "name", None), str):  # def, class, except and others
+        yield name
+    for child in children:
+        yield from list_bound_names(child)
 
 
 def list_lines(found: list[Annotation]) -> set[int]:
