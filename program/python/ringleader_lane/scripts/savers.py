@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from ..core.patching import replace_attributes
-from ..trainers.attributes.placeholders import Placeholder
+from ..trainers.attributes.placeholders import Placeholder, Unavailable
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
 from ..trainers.unsupported import list_overridden
@@ -43,6 +43,7 @@ class Saver:
         self.callback = callback
         self.base = adapter.library.callbacks.ModelCheckpoint
         self.name = type(callback).__name__
+        self.explained: set[str] = set()  # the places of outlive_error that a note has named
         is_waived = adapter.unsupported.is_waived
         hooks = (n for n in list_overridden(callback, self.base) if n.startswith("on_"))
         self.hooks = set() if is_waived(self.name) else {n for n in hooks if not is_waived(n)}
@@ -91,6 +92,10 @@ class Saver:
             yield
         except OSError:  # such as a full disk, which no missed hook explains
             raise
+        except Unavailable:
+            if place not in self.explained:
+                self.explained.add(place)
+                print_note(f"{self.name} has stopped {place}, since the training left it no batch")
         except Exception:
             traceback.print_exc()
             print_note(
