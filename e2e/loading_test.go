@@ -165,6 +165,7 @@ Descent.update = update
 	for name, c := range map[string]struct{ loading, seen string }{
 		"temporary folder": {"import tempfile\nFOLDER = tempfile.mkdtemp(dir=HERE)", "FOLDER"},
 		"nameless file":    {"import tempfile\nFILE = tempfile.TemporaryFile()", "os.fstat(FILE.fileno()).st_ino"},
+		"made-up name":     {"FOLDER = f'{HERE}/{os.getpid()}'", "FOLDER"},
 		"pipe":             {"PIPE, _ = os.pipe()", "os.fstat(PIPE).st_ino"},
 		"child process":    {"import subprocess\nCHILD = subprocess.Popen(['tail', '-f', '/dev/null'])", "CHILD.pid"},
 		"shared memory":    {"import mmap\nMEMORY = mmap.mmap(-1, 8)\nMEMORY[:] = b'%8d' % os.getpid()", "int(MEMORY[:])"},
@@ -182,6 +183,7 @@ Descent.update = update
 }
 
 func TestLoadingSeesTheJobsID(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	for name, expression := range map[string]string{
 		"by name": `os.getenv("RINGLEADER_JOB_ID")`, "in a copy": `dict(os.environ).get("RINGLEADER_JOB_ID")`,
@@ -200,6 +202,7 @@ def evaluate(params, config):
 
 // The first loader has the file's old content. Workers must not train with two versions.
 func TestEditBetweenTheLoadings(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	j := newCountedJob(t, "", `
 with open(f"{HERE}/rate.txt") as file:
@@ -214,8 +217,53 @@ if RATE == 0.1:
 	}
 }
 
+// The first loader has the exact number, and all later ones read it from a cache that rounds it.
+func TestFirstLoadingBuildsACache(t *testing.T) {
+	t.Parallel()
+	for name, cache := range map[string]string{
+		"through Python": `
+if os.path.exists(f"{HERE}/cache.npy"):
+    RATE = float(np.load(f"{HERE}/cache.npy"))
+else:
+    np.save(f"{HERE}/cache.npy", np.float16(RATE))`,
+		"in native code": `
+import contextlib, sqlite3
+with contextlib.closing(sqlite3.connect(f"{HERE}/cache.db")) as cache:
+    if cache.execute("pragma user_version").fetchone()[0]:
+        RATE = float(np.float16(RATE))
+    else:
+        cache.execute("pragma user_version = 1")`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := newCountedJob(t, "", cache)
+			_, digest := j.train("--workers", "2")
+			j.expectLoads(3)
+			_, expected := j.train("--workers", "2")
+			j.expectLoads(2)
+			if digest != expected {
+				t.Errorf("digest %s, and %s once the cache exists", digest, expected)
+			}
+		})
+	}
+}
+
+// A loader that cannot be cloned again must not keep its lock from the worker's next loading.
+func TestRestartWithALock(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	j := newCountedJob(t, "", `
+import fcntl
+PIPE = os.pipe()
+LOCK = open(f"{HERE}/lock", "w")
+fcntl.flock(LOCK, fcntl.LOCK_EX)`)
+	j.train("--fault", "restart:workers@5")
+	j.expectLoads(3)
+}
+
 // A clone of the first loader has read the disk so far, and must go on with the job's copy.
 func TestClonesImportStoredModules(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	j := newCountedJob(t, "", `
 plain_gradient = gradient
@@ -236,6 +284,7 @@ def gradient(params, batch, step):
 }
 
 func TestLoaderDies(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	j := newCountedJob(t, "", `
 LOADER = os.getpid()
@@ -354,6 +403,7 @@ func TestEachWorkerHasItsScriptFolder(t *testing.T) {
 
 // The imports end only when the command's interpreter and that of each GPU are in them.
 func TestInterpretersOfGPUsImportTogether(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	j := newCountedJob(t, "import library\n", `record("gpus", library.GPU + ":" + str("RINGLEADER_JOB_ID" in os.environ))`)
 	arrivals := j.makePipe("arrivals")

@@ -86,6 +86,7 @@ func (l *Lender) Foresee(o Options) {
 func (l *Lender) Open(ctx context.Context, o Options) (p *Program, release func(), err error) {
 	if l != nil {
 		l.dropOpening()
+		o.mayBeCloned = o.isOnHost() && isLendable(&o)
 		o.takeInterpreter = func(resolved *Options) *pyproc.Process { return l.startTogether(ctx, resolved) }
 	}
 	if p, err = Open(ctx, o); err != nil {
@@ -95,7 +96,7 @@ func (l *Lender) Open(ctx context.Context, o Options) (p *Program, release func(
 	if l == nil || !isLendable(&p.options) {
 		return p, p.Close, nil
 	}
-	return p, func() { l.keepOpening(ctx, p) }, nil
+	return p, func() { l.keepOpening(p) }, nil
 }
 
 // startTogether starts the borrowers' imports just before the command's own interpreter starts. It
@@ -162,7 +163,7 @@ func (l *Lender) startImports(wanted []Options) {
 	l.endHeadStarts()
 	for _, o := range missing[:min(len(missing), countHeadStarts())] {
 		var err error
-		if o.scratch, err = l.nameScratch(); err == nil {
+		if o.scratch, err = l.nameScratch(&o); err == nil {
 			kept = append(kept, startAhead(l.ctx, o))
 		}
 	}
@@ -195,8 +196,11 @@ func (l *Lender) endHeadStarts() {
 	}
 }
 
-// nameScratch returns a new value for Options.scratch.
-func (l *Lender) nameScratch() (_ string, err error) {
+// nameScratch returns a new value for Options.scratch, which only a script uses.
+func (l *Lender) nameScratch(o *Options) (_ string, err error) {
+	if !o.What.Program.Script {
+		return "", nil
+	}
 	if l.folder == nil {
 		if l.folder, err = scratch.CreateTemp("ringleader-scripts"); err != nil {
 			return "", err

@@ -130,6 +130,9 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 	}
 	opener.RecordThreads(left.Threads)
 	d.loadedAt = time.Now()
+	if o.mayBeCloned {
+		d.sharing = l.describeSharing(ctx)
+	}
 	if what.Program.Stream {
 		if d.stream, err = openStream(ctx, l, left.Native); err != nil {
 			return d, nil, err

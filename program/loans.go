@@ -68,7 +68,10 @@ func (l *Lender) lendInterpreter(conn handover.Conn, worker int, request loanReq
 	var process *pyproc.Process
 	if l.mayClone(worker) {
 		<-l.compared
-		process = l.lendClone(conn, worker)
+		var t *template
+		if process, t = l.lendClone(conn, worker); process != nil {
+			defer l.recordReturn(t)
+		}
 	} else {
 		o := l.opening.options
 		o.Device = request.Device
@@ -94,30 +97,39 @@ func (l *Lender) mayClone(worker int) bool {
 	if worker%2 == 1 && l.first == nil {
 		return false
 	}
-	return !isGuest(worker) || !l.opening.isExclusive
+	return !isGuest(worker) || !l.opening.sharing.IsExclusive
 }
 
-// lendClone returns the clone that it has sent, or nil. Neighbours get clones of different loaders,
-// so that the workers' comparisons still find a difference that only a later step shows.
-func (l *Lender) lendClone(conn handover.Conn, worker int) *pyproc.Process {
+// lendClone returns the clone that it has sent and its template, or nil. Neighbours get clones of
+// different loaders, so that the workers still notice a difference that only a later step shows.
+func (l *Lender) lendClone(conn handover.Conn, worker int) (*pyproc.Process, *template) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.twin
 	if worker%2 == 1 {
 		t = l.first
 	}
-	if t == nil || l.loaded == nil || t.isExclusive && (t.isCloned || isGuest(worker)) {
-		return nil
+	if t == nil || t.isSpent || t.isExclusive && isGuest(worker) {
+		return nil, nil
 	}
 	o := &l.opening.options
 	request := pyproc.CloneRequest{Files: project.ReadHashes(o.What.Program.Files), IsGuest: isGuest(worker)}
 	clone, err := t.opener.Clone(request, o.openTimeout())
 	if err != nil {
-		return nil
+		t.spend()
+		return nil, nil
 	}
-	t.isCloned = true
+	t.clones++
+	t.isSpent = t.isExclusive
 	sendLoan(conn, clone, l.loaded)
-	return clone
+	return clone, t
+}
+
+func (l *Lender) recordReturn(t *template) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t.clones--
+	t.closeIfUnused()
 }
 
 // sendLimit bounds the wait for a worker that is paused.
@@ -154,17 +166,18 @@ func (l *Lender) recordSeated(worker int) {
 		return
 	}
 	available, _ := hostmemory.Available()
-	size := len(l.twin.first)
+	size := l.loaded.firstBytes
 	isCheap := size == 0 || size <= maxKeptParameters && available >= spareMemory
-	if isCheap && len(l.twin.Tables) == 0 {
+	if isCheap && len(l.loaded.Description.Tables) == 0 {
 		return
 	}
 	l.loaded.firstFile.Close()
 	l.loaded = nil
-	l.twin.forgetFirst()
-	l.twin.forgetTables()
-	if l.first != nil {
-		l.first.forgetInOpener()
+	for _, t := range []*template{l.first, l.twin} {
+		if t != nil && t.clones > 0 {
+			t.forgetInOpener()
+		}
+		t.spend()
 	}
 }
 

@@ -22,16 +22,34 @@ type opening struct {
 	options  Options   // with the program's environment and its stored files
 	loadedAt time.Time // see Description
 	// isCloned is true if workers get clones. Otherwise they get only interpreters at the gate.
-	isCloned    bool
-	isExclusive bool     // see pyproc.Sharing
-	releases    []func() // of the environment and the folders
+	isCloned bool
+	sharing  pyproc.Sharing // see Description
+	releases []func()       // of the environment and the folders
 }
 
 // template is a loader whose clones workers get.
 type template struct {
 	*Program
 	isExclusive bool // see pyproc.Sharing; only one clone may be made
-	isCloned    bool
+	isSpent     bool // no further clone will be made
+	clones      int  // that are lent
+}
+
+// closeIfUnused ends a loader that is of no further use. It may hold a port, a lock or much memory,
+// which a worker that loads the program itself then needs.
+func (t *template) closeIfUnused() {
+	if t.isSpent && t.clones == 0 && t.Program != nil {
+		t.Close()
+		t.Program = nil
+	}
+}
+
+// spend ends the cloning of a template, which may be nil.
+func (t *template) spend() {
+	if t != nil {
+		t.isSpent = true
+		t.closeIfUnused()
+	}
 }
 
 // loadedProgram is what a worker learns about a clone, instead of inspecting it again.
@@ -46,43 +64,43 @@ type loadedProgram struct {
 	Inspection time.Duration
 	Uncompiled map[string]int
 
-	firstFile *os.File // see Description
+	firstFile  *os.File // see Description
+	firstBytes int
 }
 
 // keepOpening takes over the command's program. Its loader ends at once unless a worker will get
 // a clone of it, so that the twin of a single worker has all of the memory.
-func (l *Lender) keepOpening(ctx context.Context, p *Program) {
+func (l *Lender) keepOpening(p *Program) {
 	l.opening = &opening{options: p.options, loadedAt: p.loadedAt, releases: p.releases}
 	l.opening.options.Copy = cmp.Or(p.Copy, p.options.Copy)
 	p.releases = nil
-	var sharing pyproc.Sharing
-	if p.options.isOnHost() {
-		var err error
-		sharing, err = p.describeSharing(ctx)
-		l.opening.isCloned = err == nil && !sharing.NeedsJob
-		l.opening.isExclusive = sharing.IsExclusive
+	if p.sharing != nil {
+		l.opening.isCloned = !p.sharing.NeedsJob
+		l.opening.sharing = *p.sharing
 	}
-	if !l.opening.isCloned || sharing.IsStale || l.seats.Workers+l.seats.Joiners < 2 {
+	if !l.opening.isCloned || l.seats.Workers+l.seats.Joiners < 2 {
 		p.Close()
 		return
 	}
 	_ = unix.Munmap(p.first) // workers get the twin's
 	p.first = nil
-	l.first = &template{Program: p, isExclusive: sharing.IsExclusive}
+	l.first = &template{Program: p}
 }
 
-func (p *Program) describeSharing(ctx context.Context) (sharing pyproc.Sharing, err error) {
-	err = loader{p.opener, &p.options}.call(ctx, pyproc.SharingRequest{}, &sharing)
-	return sharing, err
+// describeSharing returns Description.sharing.
+func (l loader) describeSharing(ctx context.Context) *pyproc.Sharing {
+	var sharing pyproc.Sharing
+	if l.call(ctx, pyproc.SharingRequest{}, &sharing) != nil {
+		return nil
+	}
+	sharing.Written -= l.opener.CountPrinted()
+	return &sharing
 }
 
 // dropOpening undoes keepOpening and Serve. No loan may be running.
 func (l *Lender) dropOpening() {
-	for _, t := range []*template{l.first, l.twin} {
-		if t != nil {
-			t.Close()
-		}
-	}
+	l.first.spend()
+	l.twin.spend()
 	if l.loaded != nil {
 		l.loaded.firstFile.Close()
 	}
@@ -106,7 +124,7 @@ func (l *Lender) Serve(spec job.Spec) {
 	o.imports = slices.Collect(maps.Keys(project.ReadImports(o.What.Program.Files)))
 	twin := *o
 	var err error
-	if twin.scratch, err = l.nameScratch(); err != nil || !l.opening.isCloned {
+	if twin.scratch, err = l.nameScratch(o); err != nil || !l.opening.isCloned {
 		close(l.compared)
 		return
 	}
@@ -148,16 +166,17 @@ func (l *Lender) loadTwin(o Options, ahead *headStart) (*template, *loadedProgra
 	p.Hashes = nil // a worker will load the program again to say what differs
 	loaded := &loadedProgram{
 		Description: p.Description, Notes: notes, Examples: p.Examples, Joint: p.Joint, Served: p.served,
-		Inspection: p.inspection, Uncompiled: p.uncompiled, firstFile: p.firstFile,
+		Inspection: p.inspection, Uncompiled: p.uncompiled, firstFile: p.firstFile, firstBytes: len(p.first),
 	}
+	_ = unix.Munmap(p.first)
+	p.first = nil
 	p.options.Note = nil // the workers repeat the comparisons, and add their notes
-	sharing, err := p.describeSharing(l.ctx)
-	if cmp.Or(err, p.compareImports(&o.What), p.compare(l.ctx, &o.What)) != nil || sharing.NeedsJob {
+	if cmp.Or(p.compareImports(&o.What), p.compare(l.ctx, &o.What)) != nil || p.sharing == nil || p.sharing.NeedsJob {
 		loaded.firstFile.Close()
 		p.Close()
 		return nil, nil
 	}
-	return &template{Program: p, isExclusive: sharing.IsExclusive}, loaded
+	return &template{Program: p}, loaded
 }
 
 // awaitNextSecond makes sure that a program which takes its seed from the clock gets another one.
@@ -169,21 +188,37 @@ func awaitNextSecond(ctx context.Context, since time.Time) {
 	}
 }
 
-// admitTemplates offers the twin to the workers, and the first loader too if it is still equal.
+// admitTemplates offers the twin to the workers, and the first loader too if it is equal.
 func (l *Lender) admitTemplates(twin *template, loaded *loadedProgram) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.twin, l.loaded = twin, loaded
-	if l.first != nil && (twin == nil || !l.first.canStandFor(l.ctx, twin.Program)) {
-		l.first.Close()
-		l.first = nil
+	if twin == nil {
+		l.first.spend()
+		return
+	}
+	// A name that differs was made up by each loader, perhaps for a folder of its own.
+	before := l.opening.sharing
+	twin.isExclusive = before.IsExclusive || twin.sharing.IsExclusive || before.Names != twin.sharing.Names
+	if l.first == nil {
+		return
+	}
+	l.first.isExclusive = twin.isExclusive
+	if !l.first.canStandFor(twin.Program) {
+		l.first.spend()
 	}
 }
 
+// maxLogVariation is how many more bytes one loading may write than another, as in a log with times
+// and process ids. The header of a file of Arrow, HDF5 or SQLite is longer.
+const maxLogVariation = 64
+
 // canStandFor tells whether the loader that has opened a job has loaded what a worker does.
-func (p *Program) canStandFor(ctx context.Context, twin *Program) bool {
-	sharing, err := p.describeSharing(ctx)
-	if err != nil || sharing.IsStale || p.Fingerprint != twin.Fingerprint {
+// It may have read a file before an edit, or built the data that later loaders read from a cache.
+// The job's hashes cover only a sample of that data.
+func (p *Program) canStandFor(twin *Program) bool {
+	hasWrittenMore := p.sharing.Written > twin.sharing.Written+maxLogVariation
+	if hasWrittenMore || p.sharing.Inputs != twin.sharing.Inputs || p.Fingerprint != twin.Fingerprint {
 		return false
 	}
 	own, other := describeOpening(&p.options), describeOpening(&twin.options)

@@ -117,6 +117,13 @@ func Borrow(ctx context.Context, b Borrower, loan Loan, files []*os.File) (*Proc
 	return p, nil
 }
 
+// CountPrinted returns how many bytes the interpreter and its forks have printed so far.
+func (p *Process) CountPrinted() int64 {
+	p.printed.mu.Lock()
+	defer p.printed.mu.Unlock()
+	return p.printed.bytes
+}
+
 // Reconfigure replaces the Config of an interpreter that was started in advance.
 func (p *Process) Reconfigure(cfg Config) {
 	p.mu.Lock()

@@ -8,10 +8,14 @@ type SharingRequest struct{}
 // Sharing says whether clones of an interpreter can replace those that workers would load.
 type Sharing struct {
 	NeedsJob bool `json:"needs_job"` // the loading has looked for $RINGLEADER_JOB_ID
-	IsStale  bool `json:"is_stale"`  // a file that it has read has changed since
 	// IsExclusive is true if it has left something that clones would share, such as a socket, a
 	// child process or a temporary file.
 	IsExclusive bool `json:"is_exclusive"`
+
+	// Two loadings of one program are compared by these fields.
+	Inputs  string `json:"inputs"`  // hash of the names, sizes and times of the files that it has read
+	Names   string `json:"names"`   // hash of the strings and paths among the user's globals
+	Written int64  `json:"written"` // bytes, including those that it has printed
 }
 
 // CloneRequest forks another interpreter that has loaded the program.

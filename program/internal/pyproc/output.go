@@ -60,12 +60,14 @@ type output struct {
 	lossy     bool      // a whole line was dropped
 
 	first []string // up to maxLines of those that were passed on
+	bytes int64    // that Write has got
 }
 
 // Write never fails: a program goes on without its log.
 func (o *output) Write(text []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.bytes += int64(len(text))
 	for _, b := range text {
 		switch {
 		case b == '\n':

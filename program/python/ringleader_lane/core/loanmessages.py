@@ -9,8 +9,10 @@ class Sharing(TypedDict):
     """See pyproc.Sharing."""
 
     needs_job: bool
-    is_stale: bool
     is_exclusive: bool
+    inputs: str
+    names: str
+    written: int
 
 
 class CloneRequest(TypedDict):

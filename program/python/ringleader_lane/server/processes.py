@@ -56,7 +56,8 @@ from ..usercode.storedimports import serve_imports
 from ..usercode.storedreads import needs_redirection, serve_reads
 from ..usercode.variables import JOB_ID, has_asked_for_job
 from ..usercode.world import World
-from .sharing import ScriptFolder, describe_sharing
+from .scriptfolder import ScriptFolder
+from .sharing import Writes, describe_sharing
 
 Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
 
@@ -90,6 +91,7 @@ class Opener:
         self.clones: set[int] = set()
         self.script_folder: ScriptFolder | None = None
         self.compilations = Compilations()
+        self.writes = Writes()
 
     def divert_writes(self, request: DivertWritesRequest) -> Empty:
         divert_writes(request["folder"], request["writable"], request["caches"])
@@ -188,7 +190,7 @@ class Opener:
         return {"pid": pid}
 
     def describe_sharing(self, _: Empty) -> Sharing:
-        return describe_sharing()
+        return describe_sharing(self.writes)
 
     def clone(self, request: CloneRequest, socket: int, crashes: int) -> ProcessId:
         """Forks another loader, for a worker of a local run."""

@@ -6,33 +6,81 @@ but shares whatever the loading has created outside of that memory.
 
 from __future__ import annotations
 
-import ctypes
+import contextlib
+import hashlib
 import os
-import shutil
 import stat
+import sys
+from collections.abc import Iterator
+from importlib.machinery import SourceFileLoader
+from pathlib import PurePath
+from typing import Any
+from uuid import UUID
 
 from ..core.copies import OWN_MEMORY, list_files
 from ..core.loanmessages import Sharing
+from ..trainers.attributes.folder import hide_folder
 from ..usercode.accesses import accesses
 from ..usercode.modules import find_template_folder
+from ..usercode.ownership import is_users_module, read_variables
 from ..usercode.variables import has_asked_for_job
-
-# See unshare(2) and mount(2).
-CLONE_NEWNS = 0x20000
-MS_BIND, MS_REC, MS_SLAVE = 0x1000, 0x4000, 0x80000
 
 DELETED = " (deleted)"  # Linux ends the path of a file without a name with this
 # Ringleader's own files, and those of the shell, which each worker would inherit too.
 EARLIER_FILES = frozenset(list_files())
+MAX_NAME = 4096  # characters of a path
 
 
-def describe_sharing() -> Sharing:
+class Writes:
+    """Counts the bytes that this process writes, with its native code and its ended children.
+
+    It leaves out bytecode, which only the first loader after an edit writes.
+    """
+
+    def __init__(self) -> None:
+        self.bytecode = 0
+        write_bytecode = SourceFileLoader.set_data
+
+        def write_and_count(*arguments: Any, **options: Any) -> None:
+            before = count_written()
+            write_bytecode(*arguments, **options)
+            self.bytecode += count_written() - before
+
+        SourceFileLoader.set_data = write_and_count  # type: ignore[method-assign]
+
+    def count_bytes(self) -> int:
+        return count_written() - self.bytecode
+
+
+def count_written() -> int:
+    """Returns 0 if the kernel keeps no such account."""
+    with contextlib.suppress(OSError), open("/proc/self/io", "rb") as file:
+        return sum(int(line.split()[1]) for line in file if line.startswith(b"wchar:"))
+    return 0
+
+
+def describe_sharing(writes: Writes) -> Sharing:
     checks = has_children, has_private_files, has_shared_memory, has_temporary_files
     return {
         "needs_job": has_asked_for_job(),
-        "is_stale": accesses.has_changed_input(),
         "is_exclusive": any(check() for check in checks),
+        "inputs": hash_text(accesses.list_inputs()),
+        "names": hash_text(sorted(list_names())),
+        "written": writes.count_bytes(),
     }
+
+
+def hash_text(value: object) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()
+
+
+def list_names() -> Iterator[str]:
+    """Yields the strings and paths among the user's globals. A process may have made up its own."""
+    for module in filter(is_users_module, list(sys.modules.values())):
+        for name, value in list(read_variables(module).items()):
+            is_text = issubclass(type(value), (str, PurePath, UUID))
+            if is_text and not name.startswith("__") and len(str(value)) <= MAX_NAME:
+                yield hide_folder(str(value))
 
 
 def has_children() -> bool:
@@ -62,49 +110,3 @@ def has_shared_memory() -> bool:
 
 def has_temporary_files() -> bool:
     return any(map(os.path.lexists, accesses.temporary - {find_template_folder()}))
-
-
-class ScriptFolder:
-    """The temporary folder of a script's outputs, whose path the script's objects have.
-
-    Each worker runs the callbacks, and expects the folder as the loading has left it.
-    """
-
-    def __init__(self, path: str) -> None:
-        self.path = path
-        self.loaded = f"{path}-loaded"
-        self.is_used = False  # a clone has had the folder itself
-
-    def prepare_clone(self, is_guest: bool) -> None:
-        """Runs in the loader. A clone that is no guest follows one that has ended."""
-        if not os.path.exists(self.loaded):
-            shutil.copytree(self.path, self.loaded, symlinks=True)
-        if is_guest:
-            return
-        if self.is_used:
-            empty_folder(self.path)  # to remove the folder itself would undo the guests' mounts
-            shutil.copytree(self.loaded, self.path, symlinks=True, dirs_exist_ok=True)
-        self.is_used = True
-
-    def mount_copy(self) -> None:
-        """Runs in a guest, and gives it a copy of the folder under the same path."""
-        own = f"{self.path}-{os.getpid()}"
-        shutil.copytree(self.loaded, own, symlinks=True)
-        libc = ctypes.CDLL(None, use_errno=True)
-        libc.mount.argtypes = [ctypes.c_char_p] * 3 + [ctypes.c_ulong, ctypes.c_void_p]
-        check_call(libc.unshare(CLONE_NEWNS))
-        check_call(libc.mount(None, b"/", None, MS_REC | MS_SLAVE, None))  # no mount spreads
-        check_call(libc.mount(os.fsencode(own), os.fsencode(self.path), None, MS_BIND, None))
-
-
-def check_call(result: int) -> None:
-    if result != 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
-
-def empty_folder(path: str) -> None:
-    for entry in os.scandir(path):
-        if entry.is_dir(follow_symlinks=False):
-            shutil.rmtree(entry.path)
-        else:
-            os.remove(entry.path)

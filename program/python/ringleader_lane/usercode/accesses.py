@@ -77,10 +77,13 @@ class Accesses:
         if self.groups[group] <= MAX_REMEMBERED:
             self.first_contents[path] = read_content(path, MAX_SIZE)
 
-    def has_changed_input(self) -> bool:
-        """Tells whether a file that the loading has only read has changed since."""
-        inputs = self.stamps.keys() - self.written
-        return any(read_stamp(path) != self.stamps[path] for path in inputs)
+    def list_inputs(self) -> list[tuple[str, object]]:
+        """Returns the files that the loading has only read, with their stamps at that time.
+
+        It leaves out modules, since Python reads one only if it lacks the bytecode.
+        """
+        paths = sorted(self.stamps.keys() - self.written)
+        return [(p, self.stamps[p]) for p in paths if self.stamps[p] and not p.endswith(".py")]
 
 
 accesses = Accesses()
