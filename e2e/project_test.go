@@ -258,7 +258,7 @@ func checkProjectRefusals(t *testing.T, owner, other laptop, archive string) {
 	checkProjectDownload(t, owner, other)
 	owner.wantRefusal(`api -F job=@job.yaml -F set=what.program.source=1 $URL/v1/jobs`, "no project was uploaded")
 	owner.wantRefusal(`tar cP --transform 's,^net,../net,' train.py net | api -F job=@job.yaml -F project=@- $URL/v1/jobs`, "../net", "want names below")
-	owner.wantRefusal(`api -F job=@job.yaml -F folder=@job.yaml $URL/v1/jobs`, "job, project, set, resume, fork")
+	owner.wantRefusal(`api -F job=@job.yaml -F folder=@job.yaml $URL/v1/jobs`, "job, program, project, set, resume, fork")
 	noError(t, os.WriteFile(owner.dir+"/net/line.py", []byte(studyFiles["net/line.py"]+"# edited\n"), 0o644))
 	owner.wantRefusal(`ringleader job submit job.yaml --resume command`, "changed: net/line.py", "--fork")
 	owner.wantRefusal(`echo "open('small.json')" >reads.py; : >small.json; ringleader job submit job.yaml --wait --set what.program.file=reads.py`,
