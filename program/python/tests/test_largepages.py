@@ -7,6 +7,7 @@ import random
 
 import numpy
 import pytest
+
 from ringleader_lane.core.copies import create_memory_file
 from ringleader_lane.core.largepages import LARGE_PAGE, map_aligned
 

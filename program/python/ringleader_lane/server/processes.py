@@ -250,7 +250,9 @@ def await_turn(opener: Opener, usual_preference: str) -> OpenRequest:
         opener.control.send(getattr(opener, request["op"])(request, *files))
 
 
-def run_clone(opener: Opener, request: CloneRequest, socket: int, crashes: int, parent: int) -> NoReturn:
+def run_clone(
+    opener: Opener, request: CloneRequest, socket: int, crashes: int, parent: int
+) -> NoReturn:
     try:
         opener.control.close()
         opener.control = Channel(socket)
