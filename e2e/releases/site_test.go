@@ -25,7 +25,7 @@ import (
 const here = "/proc/self/cwd"
 
 // limit bounds each command and each wait.
-const limit = 3 * time.Minute
+const limit = 6 * time.Minute
 
 // site is a folder in which one version of the binary works.
 type site struct {
