@@ -83,7 +83,7 @@ func (p *Program) placeProgram() error {
 		if w.Project != "" {
 			w.Project = filepath.Join(served.Tree, w.Project)
 		}
-		p.note(fmt.Sprintf("%s is missing, so the program runs in a temporary folder with its stored files; "+
+		p.note(fmt.Sprintf("%s is missing or not accessible, so the program runs in a temporary folder with its stored files; "+
 			"what it writes there is dropped", printable.Escape(folder)))
 	}
 	if w.Directory == "" || !isGone(w.Directory) {
