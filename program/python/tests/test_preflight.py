@@ -41,6 +41,7 @@ ORDINARY = "loss = lambda m, x: m(x).sin().sum()"
 @pytest.fixture(autouse=True)
 def forget_compilations(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.delitem(sys.modules, "jax", raising=False)
+    torch.compiler.reset()  # the tests of other files compile too
     yield
     torch.compiler.reset()
 
