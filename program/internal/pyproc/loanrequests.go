@@ -13,7 +13,7 @@ type Sharing struct {
 	IsExclusive bool `json:"is_exclusive"`
 
 	// Two loadings of one program are compared by these fields.
-	Inputs  string `json:"inputs"`  // hash of the names, sizes and times of the files that it has read
+	Inputs  string `json:"inputs"`  // hash of the names and stamps of the files that it has read
 	Names   string `json:"names"`   // hash of the strings and paths among the user's globals
 	Written int64  `json:"written"` // bytes, including those that it has printed
 }

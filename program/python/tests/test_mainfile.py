@@ -92,8 +92,8 @@ def test_a_job_needs_the_correction_if_code_can_see_an_annotation(
 @pytest.mark.parametrize(
     ("source", "may_need_strings"),
     [
-        ("class Row:\n    x: Later = 1", True),
-        ("class Row:\n    x: len[int] = 1", True),
+        ("x: Later = 1", True),
+        ("x: len[int] = 1", True),
         (SETTINGS + "{'bool': bool}[dataclasses.fields(Settings)[0].type]", True),
         (FUNCTION + "missing", False),
         ("from __future__ import annotations\nx: int = missing", False),

@@ -60,10 +60,11 @@ def choose_flags(file: str, source: str, tree: ast.Module) -> int:
     found = [] if asks_for_strings(tree) else list(list_annotations(tree, tree))
     if not are_unreachable(found, tree, source):
         Corrections.relevant.add(ANNOTATIONS)
-    # A job records only a relevant correction, and its first loader must be like the later ones.
-    evaluates = ANNOTATIONS in Corrections.applied & Corrections.relevant
+    evaluates = ANNOTATIONS in Corrections.applied
     if evaluates:
-        quote_undefined(tree)
+        # A job records only a relevant correction, and its first loader must train like the others.
+        is_recorded = ANNOTATIONS in Corrections.relevant
+        quote_in_functions(tree, {*dir(builtins), *list_bound_names(tree)} if is_recorded else None)
     MainFile.path = file
     MainFile.evaluated_lines = list_lines(found) if evaluates else set()
     return 0 if evaluates else __future__.annotations.compiler_flag
@@ -88,19 +89,18 @@ def list_annotations(parent: ast.AST, scope: ast.AST) -> Iterator[Annotation]:
             yield from list_annotations(node, node if is_scope else scope)
 
 
-def quote_undefined(tree: ast.Module) -> None:
-    """Keeps an annotation a string if it could only raise a NameError inside of a function.
+def quote_in_functions(tree: ast.Module, bound: set[str] | None) -> None:
+    """Keeps the annotations inside of functions strings, unless all of their names are bound.
 
-    That may happen long after the loading, when the job can no longer fall back to strings.
+    They may be evaluated long after the loading, when the job can no longer fall back to strings.
     """
-    bound = {*dir(builtins), *list_bound_names(tree)}
-    if "*" in bound:
+    if bound and "*" in bound:
         return
     for function in (node for node in ast.walk(tree) if isinstance(node, FUNCTIONS)):
         for node in (node for statement in function.body for node in ast.walk(statement)):
             for field in "annotation", "returns":
                 expression = getattr(node, field, None)
-                if expression is not None and not list_names(expression) <= bound:
+                if expression and (bound is None or not list_names(expression) <= bound):
                     text = ast.Constant(ast.unparse(expression))
                     setattr(node, field, ast.copy_location(text, expression))
 

@@ -67,6 +67,7 @@ class _OpenOptions(TypedDict, total=False):
     script: bool  # what.program.script
     module: str  # what.program.module
     corrections: str  # see corrections.py
+    gated: bool  # see gate.py
     owned_by_path: bool  # see usercode/ownership.py
     scratch: str  # a folder for what a script writes; it may not exist yet
     stream: StreamRequest
