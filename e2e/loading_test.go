@@ -283,6 +283,26 @@ def gradient(params, batch, step):
 	}
 }
 
+// NumPy keeps the function open that it finds when it is imported, before the job has its copy.
+func TestClonesReadIncludedFiles(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	j := newCountedJob(t, "", `
+plain_gradient = gradient
+def gradient(params, batch, step):
+    if step == 2:
+        os.system(f"echo 2 > {HERE}/table.txt")
+    if step == 6:
+        record("seen", np.loadtxt(f"{HERE}/table.txt"))
+    return plain_gradient(params, batch, step)`)
+	j.write("table.txt", "1")
+	j.train("--workers", "2", "--set", "what.program.project=.", "--set", "what.program.include=[table.txt]")
+	j.expectLoads(2)
+	if seen := slices.Compact(j.takeRecords("seen")); !slices.Equal(seen, []string{"1.0"}) {
+		t.Errorf("the workers have read %q", seen)
+	}
+}
+
 func TestLoaderDies(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()

@@ -174,6 +174,7 @@ func describeOpening(o *Options) pyproc.OpenRequest {
 // loadData runs the program's file and opens its data set. It begins the description.
 func (l loader) loadData(ctx context.Context, d *Description) error {
 	o, request := l.options, describeOpening(l.options)
+	request.Lent = o.mayBeCloned
 	if o.What.Program.Stream {
 		request.Stream = describeStream(o)
 	}

@@ -68,6 +68,7 @@ class _OpenOptions(TypedDict, total=False):
     module: str  # what.program.module
     corrections: str  # see corrections.py
     gated: bool  # see gate.py
+    lent: bool  # see pyproc.OpenRequest
     owned_by_path: bool  # see usercode/ownership.py
     scratch: str  # a folder for what a script writes; it may not exist yet
     stream: StreamRequest

@@ -53,7 +53,7 @@ from ..usercode.diversion import divert_writes
 from ..usercode.modules import add_to_path
 from ..usercode.stored import stored
 from ..usercode.storedimports import serve_imports
-from ..usercode.storedreads import needs_redirection, serve_reads
+from ..usercode.storedreads import may_store_data, needs_redirection, serve_reads
 from ..usercode.variables import JOB_ID, has_asked_for_job
 from ..usercode.world import World
 from .scriptfolder import ScriptFolder
@@ -122,6 +122,8 @@ class Opener:
         self.file = request["file"]
         # serve notices the end of the worker, but not before the program is open.
         end_with_parent(self.worker)
+        if request.get("lent") and may_store_data(self.file, request["project"]):
+            serve_reads()  # the copy comes later, but a library keeps the open that it imports
         wait = None
         if request.get("gated"):  # until its turn, this process only saves time
             wait = functools.partial(await_turn, self, prefer_in_shortage())

@@ -7,6 +7,7 @@ import contextlib
 import functools
 import io
 import os
+import pathlib
 import sys
 from collections.abc import Callable
 from importlib.machinery import SourceFileLoader
@@ -136,6 +137,12 @@ def needs_redirection() -> bool:
     if roles - {*CODE_ROLES, "marker"}:
         return True
     return any(stored.differs(stored.name_live(path)) for path in stored.roles)
+
+
+def may_store_data(file: str, project: str) -> bool:
+    """Is false if a job can store only code, because it has neither a project nor a repository."""
+    folders = (*pathlib.Path(file).parents, *pathlib.Path(file).resolve().parents)
+    return bool(project) or any(os.path.lexists(folder / ".git") for folder in folders)
 
 
 @functools.cache
