@@ -144,7 +144,6 @@ type run struct {
 // runCluster starts a cluster, runs the job, and stops the cluster.
 func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest) (err error) {
 	p := r.plan
-	p.Lender.Serve(p.Job)
 	r.cluster, err = New(Config{Dir: filepath.Join(p.Dir, "cluster"), Logs: filepath.Join(p.Dir, "logs"),
 		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat,
 		Lanes: p.Lanes, RingClear: p.RingClear, RingTransport: p.RingTransport, Environment: p.Environment, Lab: r.hook != nil,
@@ -188,6 +187,7 @@ func (r *run) runJob(ctx context.Context, submission *rpcpb.SubmitJobRequest) (e
 	if err := r.cluster.Start(ctx, r.plan.Coordinators, r.plan.Workers, flags...); err != nil {
 		return err
 	}
+	r.plan.Lender.Serve(r.plan.Job)
 	if err := r.setSecrets(ctx); err != nil {
 		return err
 	}

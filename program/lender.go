@@ -23,7 +23,7 @@ import (
 // that has imported the program's libraries. A worker that gets nothing loads the program itself,
 // and so reports any error as the worker of a cluster would.
 //
-// One goroutine calls Foresee and Open, then Serve, Connect and Close. A nil Lender lends nothing.
+// One goroutine calls the methods, first Foresee and Open. A nil Lender lends nothing.
 type Lender struct {
 	// ctx ends with Close, and not with the command: interrupted workers still store their state.
 	ctx     context.Context

@@ -112,7 +112,7 @@ func (l *Lender) dropOpening() {
 	l.first, l.twin, l.loaded, l.opening = nil, nil, nil, nil
 }
 
-// Serve takes the complete job, and begins to load the twin while the caller starts the cluster.
+// Serve takes the complete job, and begins to load the twin. No worker may have the job yet.
 func (l *Lender) Serve(spec job.Spec) {
 	if l == nil || l.opening == nil {
 		return
