@@ -210,8 +210,8 @@ BINARIES := ./e2e ./e2e/releases
 test-race: deps ## the part of test-all that has all other packages, with the race detector
 	@$(all-tools) && $(GOTEST) $(RACE) -count=1 -timeout 40m $$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES))")
 
-# These two tests take minutes with the race detector. test runs them without it, and test-race with it.
-SLOW_WITH_RACE := ^TestNoCoordinatorDecidesExpiryAlone$$|^TestStops$$
+# These tests are the slowest with the race detector. test runs them without it, and test-race with it.
+SLOW_WITH_RACE := ^TestNoCoordinatorDecidesExpiryAlone$$|^TestStops$$|^TestFlips$$|^TestDisasters$$|^TestSurvivingGangReportsItsBest$$
 
 .PHONY: test-race-core
 test-race-core: deps ## run the quick tests of the coordinator, the worker and the ring with the race detector
