@@ -33,8 +33,8 @@ func countHeadStarts() int {
 	return available / spareMemory
 }
 
-// describeImports returns everything that an interpreter may use before the gate. The fields that
-// it leaves out are those of Program.complete_request in runtime/program.py.
+// describeImports returns everything that an interpreter may use before the gate. It leaves out the
+// fields that Program.complete_request in runtime/program.py takes over later.
 func describeImports(o *Options) string {
 	request := describeOpening(o)
 	request.Scratch = "" // the interpreter keeps its own

@@ -149,7 +149,8 @@ func mayMount() bool {
 	return err == nil && sets[0].Effective&(1<<unix.CAP_SYS_ADMIN) != 0
 }
 
-// startImports makes the waiting interpreters those of wanted, as far as the machine has room.
+// startImports keeps or starts an interpreter for each element of wanted, if the machine has room.
+// It ends all other waiting interpreters.
 func (l *Lender) startImports(wanted []Options) {
 	var kept []*headStart
 	var missing []Options

@@ -10,7 +10,7 @@ import (
 // tick is the unit of times in /proc, which is USER_HZ on all architectures that Go supports.
 const tick = time.Second / 100
 
-// MeasureUsage returns what this process and those of ListHelpers use: the CPU time since the
+// MeasureUsage returns what this process and its helpers use: the CPU time since the
 // start, and bytes of memory, in which a page that forks share counts once. The kernel walks the
 // page tables, so a call takes longer with more memory.
 func MeasureUsage() (cpu time.Duration, memory int64) {

@@ -59,7 +59,7 @@ type output struct {
 	whole     int       // how many lines were passed on since one was dropped
 	lossy     bool      // a whole line was dropped
 
-	first []string // up to maxLines of those that were passed on
+	first []string // the first maxLines lines that were passed on
 	bytes int64    // that Write has got
 }
 

@@ -87,7 +87,8 @@ func attachProcess(cfg Config, socket *os.File) (*Process, error) {
 		return nil, err
 	}
 	p := &Process{config: cfg, conn: conn.(*net.UnixConn)}
-	p.incoming, p.outgoing = bufio.NewReaderSize(watchedConn{p}, bufferBytes), bufio.NewWriterSize(watchedConn{p}, bufferBytes)
+	p.incoming = bufio.NewReaderSize(watchedConn{p}, bufferBytes)
+	p.outgoing = bufio.NewWriterSize(watchedConn{p}, bufferBytes)
 	if cfg.UsesGPU {
 		p.paces = paces{}
 	}
