@@ -17,7 +17,7 @@ jobs:
       options: --privileged --init --shm-size 2g
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -25,12 +25,12 @@ jobs:
         id: setup
       - run: .ci/run
       # Only this job writes the cache, so the downloads of the nightly suites stay out of it.
-      - uses: actions/cache/save@v4
+      - uses: actions/cache/save@v6
         if: ${{ github.ref == 'refs/heads/main' && steps.setup.outputs.cache-hit != 'true' }}
         with:
           path: /var/cache/ringleader-ci
           key: ${{ steps.setup.outputs.cache-key }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: results

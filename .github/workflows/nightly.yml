@@ -30,7 +30,7 @@ jobs:
           - make test-deploy
           - make test-kubernetes
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false

@@ -22,10 +22,10 @@ runs:
         ln -s $cache .cache
         git config --system --add safe.directory "$PWD"
         printf '%s\n' GOCACHE=$cache/go-build GOMODCACHE=$cache/go-modules >>"$GITHUB_ENV"
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
-    - uses: actions/cache/restore@v4
+    - uses: actions/cache/restore@v6
       id: cache
       with:
         path: /var/cache/ringleader-ci
