@@ -129,7 +129,8 @@ func ReadJob(path string, set []string) (spec job.Spec, notes []string, err erro
 		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", path, err))
 	}
 	if p := &spec.What.Program; p.Script {
-		notes = append(notes, "the job runs "+filepath.Base(p.File)+" only up to its call of fit or train; checkpoint export --dir writes the trained model")
+		notes = append(notes, "the job runs "+filepath.Base(p.File)+" only up to its call of fit or train; checkpoint export --dir writes the trained model, "+
+			"and run --resume runs the rest of the script")
 	}
 	return spec, append(notes, noteUnusedLock(&spec.What.Program)...), nil
 }

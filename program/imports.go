@@ -28,13 +28,14 @@ func (p *Program) compareImports(w *job.What) error {
 		switch name = printable.Escape(name); {
 		case here.Equal(there):
 		case here.Hash == "":
-			p.note(fmt.Sprintf("%s: a worker lacks the package %s, which the program could import where the job was submitted", file, name))
+			p.note(fmt.Sprintf("%s: a worker lacks the package %s, which the program could import where the job was submitted; "+
+				"install it on all workers, or set what.program.environment", file, name))
 		case there.Direct && w.Mixed != "allow":
 			return fmt.Errorf("%s: the package %s has other code on this worker than where the job was submitted; "+
 				"want the same version on all workers, job submit --open-on-worker, or what.program.environment", file, name)
 		default:
 			p.note(fmt.Sprintf("%s: the package %s has other code on a worker than where the job was submitted; "+
-				"the result may depend on the workers if it computes", file, name))
+				"the result may depend on the workers if it computes, so install the same version on all, or set what.program.environment", file, name))
 		}
 	}
 	return nil

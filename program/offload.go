@@ -45,7 +45,7 @@ func (t *trust) ChoosePlace(step ringleader.Step) offload.Place {
 
 // Distrust leaves the work to the host after a difference.
 func (t *trust) Distrust(step ringleader.Step, difference string) {
-	text := fmt.Sprintf("step %d: a worker's GPU and its host differ in %s, so the host computes it from now on", step+1, difference)
+	text := fmt.Sprintf("step %d: a worker's GPU and its host differ in %s, so the host computes it from now on; test that GPU", step+1, difference)
 	if t.results.Load() > 1 && t.program.options.VerifyEvery != 1 {
 		text += fmt.Sprintf("; steps 1 to %d may be wrong: to be sure, train them again with how.verify.every: 1", step)
 	}

@@ -129,7 +129,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		if s.model.SharedMoments = p.canOffload() && o.UpdateOnDevice; p.canOffload() && !o.UpdateOnDevice {
 			s.model.ObserveStep = s.logSlowUpdates
 		} else if o.UpdateOnDevice && !p.Torch {
-			p.note("how.update: device has no effect, because the program's model is not a torch.nn.Module")
+			p.note("how.update: device has no effect, because the program's model is not a torch.nn.Module; define a custom optimizer instead")
 		}
 	}
 	return s, nil

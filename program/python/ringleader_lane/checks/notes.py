@@ -95,7 +95,7 @@ def list_notes(
     if not any(result["count"] for result in checked.results):
         notes.append(
             f"{find_function(file, function)}: {function} returns the count 0 for the first "
-            "shards; a step in which nothing counts has no loss"
+            "shards; a step in which nothing counts has no loss, so check the masks and labels"
         )
     elif is_mean_of_sum or (is_open and is_mean(program, shards[0])):
         notes.append(

@@ -85,7 +85,7 @@ def probe_counting(program: Program, shard: ShardRequest) -> list[str]:
             return [
                 "trainer has a loss with a term that is not divided by num_items_in_batch, such as "
                 "an auxiliary loss; train() weighs that term of all batches of a step alike, and "
-                "the job weighs it by their tokens"
+                "the job weighs it by their tokens; debug --compare measures the difference"
             ]
     return []
 

@@ -92,7 +92,10 @@ def check_arguments(unsupported: Unsupported, arguments: TrainingArguments) -> d
         want = f"the job only calls step(); want one of {', '.join(OPTIMIZERS)}"
         unsupported.add("optim", want, "the job does so")
     if arguments.torch_compile:
-        unsupported.notes.append("trainer has torch_compile, and the job runs the model uncompiled")
+        unsupported.notes.append(
+            "trainer has torch_compile, and the job runs the model uncompiled; compile its layers "
+            "individually instead"
+        )
     if not unsupported.plan["nproc"]:
         check_seeds(unsupported, arguments)
     return {name: x for name, x in defaults.items() if name != "accelerator_config"}
@@ -131,6 +134,7 @@ def note_saves(arguments: Any, steps: int, batches: Batches, has_best: bool) -> 
     left = min(math.ceil(steps / period), arguments.save_total_limit or math.inf)
     kept = ["best"] * has_best + ["last"] * (strategy != "best")
     text = f"trainer would leave more checkpoints in output_dir; a run writes the {' and the '.join(kept)}"
+    text += "; checkpoint export --dir converts any of the job's own checkpoints"
     return [text] if left > len(kept) else []
 
 

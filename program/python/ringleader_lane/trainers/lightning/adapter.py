@@ -232,7 +232,7 @@ class LightningAdapter(LightningBase):
         if best and self.plan["nproc"] and not self.find_period():
             unsupported.notes.append(
                 "trainer validates at no fixed number of steps, so the job chooses its best "
-                "checkpoint among the ends of epochs"
+                "checkpoint among the ends of epochs; expected an interval that divides the epoch"
             )
         if self.functions.is_script:
             unsupported.notes += note_savers(self.list_savers(), best)

@@ -111,7 +111,8 @@ class LightningLoop:
                 raise
             self.adapter.unsupported.notes.append(
                 f"trainer has a sanity check that fails on the CPU ({type(error).__name__}), where "
-                "a job runs it; the job goes on without the rest of it"
+                "a job runs it; the job goes on without the rest of it, and still validates on its "
+                "device; num_sanity_val_steps=0 turns the check off"
             )
             self.connector.reset_results()
             self.connector.reset_metrics()

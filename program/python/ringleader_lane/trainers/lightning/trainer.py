@@ -141,7 +141,7 @@ def make_strategy(adapter: LightningBase) -> Any:
                 self.has_told = True
                 adapter.functions.tell_note(
                     "trainer calls strategy.reduce in a training step, and gets the value of its "
-                    "own shard, which sees no other"
+                    "own shard, which sees no other; to gather negatives, use joint_loss"
                 )
             return tensor
 
