@@ -43,10 +43,15 @@ def list_cases() -> dict[str, Case]:
     readme = (page.ROOT / "README.md").read_text()
     (program,) = re.findall(r"```python\n(# train\.py\n.*?)```", readme, re.DOTALL)
     wide = races.RACES["wide"]
+    script = (races.FOLDER / "bert.py").read_text()
+    # transformers imports most of its code only when a name such as Trainer is first used.
+    names = "BertConfig, BertForSequenceClassification, Trainer, TrainingArguments"
+    eager = script.replace("import transformers\n", f"import transformers\nfrom transformers import {names}\n")
     return {
         "readme": Case("the README's program", program, {}),
         "wide": Case("`wide`", wide.file.read_text(), wide.config),
-        "bert": Case("a Hugging Face script", (races.FOLDER / "bert.py").read_text(), None),
+        "bert": Case("a Hugging Face script", eager, None),
+        "late": Case("the same with late imports", script, None),
     }
 
 
