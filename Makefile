@@ -9,6 +9,11 @@ export CGO_ENABLED := 1
 # All commands use one mode, so that Go compiles the dependencies only once, and once more for the
 # race detector.
 export GOFLAGS := -buildvcs=false -trimpath -buildmode=pie
+# .ci/run sets NO_DWARF, because the tables for debuggers take time to compile and to link. Stack
+# traces and profiles do not need them.
+ifdef NO_DWARF
+GOFLAGS += -gcflags=all=-dwarf=false
+endif
 # make lint runs go vet. go test would analyze all dependencies again, for each mode.
 RACE := -race -buildmode=default -vet=off
 
@@ -116,7 +121,7 @@ test-numpy: deps ## the part of test that tests the Python code without PyTorch 
 OTHER_SUITES := test-versions test-libraries test-latest test-onnx test-examples test-spark test-airflow test-cublaslt test-arm64 test-deploy test-kubernetes
 
 ALL_SUITES := test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted
-ALL_SUITES += test-runs test-reads test-trainers test-arguments test-pretrained test-draws test-cuts test-disasters test-breaks test-asan
+ALL_SUITES += test-runs test-reads test-hooks test-scripts test-arguments test-pretrained test-draws test-cuts test-disasters test-breaks test-asan
 
 # These variables change what a suite checks, so a pass counts only for the same values.
 SUITE_VARIABLES := FAULTS SEED CUT_EVERY CLUSTERS SEQUENCES REAL_SEQUENCES FAIL_EVERY DRAWS FIRST_DRAW GOTEST PYTEST_ADDOPTS
@@ -164,10 +169,18 @@ test-versions: deps ## test programs with the oldest and the newest Python, PyTo
 
 TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py loaders.py values.py gathering.py patched.py torchrun_habits.py)
 
+# Each part keeps about one processor busy.
 .PHONY: test-trainers
-test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 40 CPU minutes
-	@$(pythons) && HOOKS=all "$$RINGLEADER_TORCH" -m pytest -qs program/python/tests/test_hooks.py && \
-		$(binary) go test -vet=off -count=1 -timeout 60m ./e2e -run 'TestScript|TestDerivedJob' -scripts
+test-trainers: ## run test-hooks and test-scripts side by side
+	@$(MAKE) --no-print-directory --jobs 2 --keep-going --output-sync=target test-hooks test-scripts
+
+.PHONY: test-hooks
+test-hooks: deps ## compare each hook and effect with the library's own trainer
+	@$(pythons) && HOOKS=all "$$RINGLEADER_TORCH" -m pytest -qs program/python/tests/test_hooks.py
+
+.PHONY: test-scripts
+test-scripts: build ## compare scripts with torchrun, and run them through faults and on the strict device
+	@$(pythons) && $(binary) go test -vet=off -count=1 -timeout 60m ./e2e -run 'TestScript|TestDerivedJob' -scripts
 
 .PHONY: test-arguments
 test-arguments: build ## compare ringleader run with torchrun for each argument of DataLoader, both Trainers and TrainingArguments
@@ -494,7 +507,7 @@ distclean: clean ## also remove .cache: tools, MinIO, Python environments
 $(TOOLS)/.stamp: tools/go.mod tools/go.sum
 	@echo "building the tools of tools/go.mod"
 	mkdir -p $(TOOLS)
-	go build -modfile=tools/go.mod -o $(TOOLS)/ \
+	GOGC=400 go build -modfile=tools/go.mod -ldflags -w -o $(TOOLS)/ \
 		golang.org/x/exp/cmd/apidiff \
 		golang.org/x/vuln/cmd/govulncheck \
 		google.golang.org/grpc/cmd/protoc-gen-go-grpc \

@@ -6,6 +6,8 @@ set -uo pipefail
 cd "$(dirname "$0")/.."
 : "${TOOLS:?run it through make lint}" "${DRIVER_API:?run it through make lint}"
 export PATH="$TOOLS:$PATH"
+# The checkers are faster if they collect their garbage less often, while they stay below the limit.
+export GOGC=400 GOMEMLIMIT=4GiB
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 status=0
@@ -67,12 +69,22 @@ hardened() {
   readelf -W --dyn-syms $file | grep __stack_chk_fail >/dev/null || { echo "$file does not check its stack" >&2; return 1; }
 }
 
+# lacks_database STATUS REPORT: tells whether govulncheck has failed to reach its database.
+lacks_database() {
+  [ "$1" != 0 ] && grep -q 'fetching vulnerabilities' <<<"$2"
+}
+
 # The database of vulnerabilities is on the network, so a machine without access skips this check.
 vulnerable() {
   local report status
-  report=$(govulncheck ./... 2>&1)
+  # A scan of modules asks the database without analyzing all packages first.
+  report=$(govulncheck -scan module 2>&1)
   status=$?
-  if [ $status != 0 ] && grep -q 'fetching vulnerabilities' <<<"$report"; then
+  if ! lacks_database "$status" "$report"; then
+    report=$(govulncheck ./... 2>&1)
+    status=$?
+  fi
+  if lacks_database "$status" "$report"; then
     echo "lint: govulncheck did not run, because its database cannot be reached: known vulnerabilities were NOT checked"
     return 0
   fi
@@ -103,9 +115,10 @@ check_c_format() {
 check "gofmt" formatted
 check "sizes of files" small_files
 # The check cgocall opens the files that cached output of cgo names. With -trimpath, that output may
-# come from another clone, which may be gone.
+# come from another clone, which may be gone. An unused search path with this clone's name gives the
+# packages with cgo their own entries in the cache, while their dependencies keep theirs.
 check "go vet" go vet -cgocall=false ./...
-check "go vet, cgo" env GOFLAGS=-buildvcs=false go vet -cgocall $(go list -f '{{if .CgoFiles}}{{.ImportPath}}{{end}}' ./...)
+check "go vet, cgo" go vet -gcflags="-I=$PWD" -cgocall $(go list -f '{{if .CgoFiles}}{{.ImportPath}}{{end}}' ./...)
 check "go vet, lean" go vet -cgocall=false -tags lean ./device/cpu ./dataset/importer ./cmd/ringleader
 check "staticcheck" staticcheck ./...
 check "go vet, cuda" with_cuda go vet -cgocall=false

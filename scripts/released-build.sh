@@ -18,7 +18,8 @@ if [ ! -x "$binary" ]; then
   source=$(mktemp -d)
   trap 'rm -rf "$source"' EXIT
   git archive "$commit" | tar -xC "$source"
-  MAKEFLAGS='' make -C "$source" build VERSION="$name" >&2
+  # With the caller's flags, Go reuses the packages that both versions have in common.
+  GOGC=400 MAKEFLAGS='' make -C "$source" build VERSION="$name" ${NO_DWARF:+"GOFLAGS=$GOFLAGS"} >&2
   mv "$source/bin/ringleader" "$binary.$$"
   mv "$binary.$$" "$binary"
 fi
