@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -24,6 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // clusters on fake time make much garbage, and keep little
 	if err := os.Setenv("TMPDIR", ramdisk.TempDir()); err != nil {
 		panic(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -32,6 +33,7 @@ import (
 var home, dataDigest string
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // clusters on fake time make much garbage, and keep little
 	err := errors.Join(os.Setenv("TMPDIR", ramdisk.TempDir()), writeDataset())
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
 		if err = errors.Join(err, os.RemoveAll(home)); err != nil {
