@@ -88,6 +88,7 @@ func (s *shop) addLaunch() {
 // the submission.
 func TestStartFrom(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	s := newShop(t)
 	s.addLaunch()
 	flags := []string{"--set", "what.data=" + s.data(1), "--start-from", s.run(0)}
@@ -137,6 +138,7 @@ func TestStartFrom(t *testing.T) {
 // TestRepeatedAdd: a scheduler may repeat an addition, but not pass its result off for another day.
 func TestRepeatedAdd(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	s := newShop(t)
 	add := []string{"data", "add", s.data(0), s.writeLog(1, ""), "--out", s.data(1)}
 	if first, again := mustRun(t, add...), mustRun(t, add...); first != again {
@@ -151,6 +153,7 @@ func TestRepeatedAdd(t *testing.T) {
 // TestHoliday: the loop goes on through a day without actions, also if it is the first one.
 func TestHoliday(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	s := newShop(t)
 	noError(t, os.WriteFile(s.path("closed.csv"), []byte("user,time,item,kind,taste\n"), 0o644))
 	mustRun(t, "data", "add", s.data(0), s.path("closed.csv"), "--out", s.data(1))
@@ -296,6 +299,7 @@ func TestServerFollowsTheDay(t *testing.T) {
 // and the data set of one day does not replace the embeddings.
 func TestLateItems(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	s := newShop(t)
 	s.addLaunch()
 	data, out := s.path("cut"), s.path("vectors")
@@ -327,6 +331,7 @@ func TestLateItems(t *testing.T) {
 
 func TestReplay(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	s := newShop(t)
 	var report struct {
 		Logs []struct {

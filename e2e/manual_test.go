@@ -24,6 +24,7 @@ type manualPage struct {
 	project string   // a folder that gets a lock file for an index on the loopback
 	intro   bool     // only the commands before the first subheading
 	s3      bool     // the page starts minio
+	alone   bool     // no other page runs meanwhile, because this one kills processes
 	before  string   // commands that make what the page expects its reader to have
 	after   string   // commands that check the result
 	want    []string // patterns of the output
@@ -69,9 +70,9 @@ export PYTHONPATH=$(realpath examples/../python)
 )
 
 var manualPages = []manualPage{
-	{path: "README.md", python: pythontest.Torch, want: []string{`(?m)^identical$`, `EXAMPLE OF SHARD \d +LOSS\n1234 `}},
+	{path: "README.md", python: pythontest.Torch, alone: true, want: []string{`(?m)^identical$`, `EXAMPLE OF SHARD \d +LOSS\n1234 `}},
 	{
-		path: "docs/tutorial.md", python: pythontest.Torch, s3: true,
+		path: "docs/tutorial.md", python: pythontest.Torch, s3: true, alone: true,
 		before: `mktemp() { command mktemp "$@" -p "$PWD"; }` + "\n",
 		// The name of a checkpoint ends with the beginning of its digest.
 		after: `test "$(ringleader checkpoint digest jobs/job-*)" = "$(ringleader checkpoint digest alone)"
@@ -82,7 +83,7 @@ test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
 			`worker w3 lost.*resumed at step \d+ on w1, w2`, `accuracy on the training data: (0\.9|1\.0)`,
 		},
 	},
-	{path: "docs/guides/cluster/cluster.md", python: pythontest.NumPy},
+	{path: "docs/guides/cluster/cluster.md", python: pythontest.NumPy, alone: true},
 	{path: "docs/guides/cluster/queues.md", python: pythontest.NumPy, before: haveCluster + "export RINGLEADER_TOKEN_FILE=cluster.key\n"},
 	{
 		path: "docs/guides/trainer/loss-spikes.md", python: pythontest.NumPy, before: haveCluster,
@@ -121,7 +122,13 @@ test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
 func TestManual(t *testing.T) {
 	slowtest.Mark(t)
 	for _, page := range manualPages {
-		t.Run(filepath.Base(page.path), page.run)
+		t.Run(filepath.Base(page.path), func(t *testing.T) {
+			// The index of a project sets variables of this process.
+			if !page.alone && page.project == "" {
+				t.Parallel()
+			}
+			page.run(t)
+		})
 	}
 	for _, page := range recipes {
 		t.Run(filepath.Base(page.path), page.runOnEachStore)

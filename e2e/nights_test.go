@@ -126,6 +126,7 @@ func (n *nights) checkLists(t *testing.T, day int) {
 // longer.
 func TestNights(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	last, _ := strconv.Atoi(os.Getenv("NIGHTS"))
 	d := startCoordinator(t)
 	d.startWorker("w0", "cpu")
@@ -165,6 +166,7 @@ func TestNights(t *testing.T) {
 // gained an item of a new interest.
 func TestRankerAfterAdding(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	s := newShop(t)
 	write := func(name, text string) string {
 		noError(t, os.WriteFile(s.path(name), []byte(text), 0o644))

@@ -113,6 +113,7 @@ func noError(t *testing.T, err error) {
 // TestReproduceRanking trains rankers for a few steps, and judges them on validation days.
 func TestReproduceRanking(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	_, data := writeRankingJob(t, 1, "mean")
 	out := mustRun(t, "reproduce", "ranking", "--data", data, "--dir", filepath.Join(t.TempDir(), "ranking"), "--seeds", "1", "--steps", "5", "--set", "what.steps=10",
 		"--arms", "PinnerFormer + real-time", "--validation-days", "2")
