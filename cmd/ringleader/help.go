@@ -97,15 +97,25 @@ func printFlags(w io.Writer, cmd *cobra.Command) {
 	common.SortFlags, rare.SortFlags = false, false
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if slices.Contains(rareFlags, f.Name) {
-			rare.AddFlag(f)
+			rare.AddFlag(hideSwitchValue(f))
 		} else {
-			common.AddFlag(f)
+			common.AddFlag(hideSwitchValue(f))
 		}
 	})
 	fmt.Fprintf(w, "\nFlags:\n%s", common.FlagUsagesWrapped(helpWidth(w)))
 	if rare.HasAvailableFlags() {
 		fmt.Fprintf(w, "\nFlags for special cases:\n%s", rare.FlagUsagesWrapped(helpWidth(w)))
 	}
+}
+
+// hideSwitchValue returns a copy of a flag that pflag prints without "[=true|false]". It adds that
+// to each value with a method IsBoolFlag.
+func hideSwitchValue(f *pflag.Flag) *pflag.Flag {
+	shown := *f
+	if f.Value.Type() == "bool" {
+		shown.Value = &namedValue{f.Value, "bool"}
+	}
+	return &shown
 }
 
 // printCommands lists the subcommands by group.

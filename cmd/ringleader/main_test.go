@@ -65,6 +65,9 @@ func TestHelp(t *testing.T) {
 		if err := c.Help(); err != nil {
 			t.Error(err)
 		}
+		if strings.Contains(help.String(), "[=true") {
+			t.Errorf("%s --help shows a value after a switch", c.CommandPath())
+		}
 		for line := range strings.Lines(help.String()) {
 			if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > maxHelpWidth && !strings.Contains(line, "(default ") {
 				t.Errorf("%s --help: %d columns, want at most %d: %s", c.CommandPath(), n, maxHelpWidth, line)
