@@ -51,6 +51,22 @@ def evaluate():
     assert run_source(other_code + source)["evaluate"]() == 7
 
 
+@pytest.mark.parametrize("wrong", ["len[int]", "int.missing", "'Row' | None", "list(int)", "later"])
+def test_no_annotation_fails_after_the_loading_for_a_wrong_type(wrong: str) -> None:
+    source = f"""
+def evaluate():
+    def error(x: {wrong}) -> int:
+        return 7
+    class Row:
+        Kind = float
+        x: {wrong} = 1
+        y: Kind
+    later = error(Row.x)
+    return later, Row.__annotations__
+"""
+    assert run_source(SETTINGS + source)["evaluate"]() == (7, {"x": wrong, "y": float})
+
+
 def test_defined_annotations_in_functions_are_evaluated() -> None:
     source = """
 def make(kind):

@@ -9,6 +9,7 @@ import __future__
 
 import ast
 import builtins
+import copy
 import linecache
 import re
 import traceback
@@ -20,6 +21,7 @@ from .errors import Code
 from .gate import run_preamble
 
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef
+FIELDS = "annotation", "returns"  # of the nodes that have an annotation
 ONLY_FOR_CHECKERS = "TYPE_CHECKING", "typing.TYPE_CHECKING"
 # With these names, code can reach a function or a module's annotations without naming them.
 REFLECTION = re.compile(
@@ -65,6 +67,7 @@ def choose_flags(file: str, source: str, tree: ast.Module) -> int:
         # A job records only a relevant correction, and its first loader must train like the others.
         is_recorded = ANNOTATIONS in Corrections.relevant
         quote_in_functions(tree, {*dir(builtins), *list_bound_names(tree)} if is_recorded else None)
+        guard_in_functions(tree, tree, is_in_function=False)
     MainFile.path = file
     MainFile.evaluated_lines = list_lines(found) if evaluates else set()
     return 0 if evaluates else __future__.annotations.compiler_flag
@@ -98,11 +101,51 @@ def quote_in_functions(tree: ast.Module, bound: set[str] | None) -> None:
         return
     for function in (node for node in ast.walk(tree) if isinstance(node, FUNCTIONS)):
         for node in (node for statement in function.body for node in ast.walk(statement)):
-            for field in "annotation", "returns":
-                expression = getattr(node, field, None)
-                if expression and (bound is None or not list_names(expression) <= bound):
-                    text = ast.Constant(ast.unparse(expression))
-                    setattr(node, field, ast.copy_location(text, expression))
+            quote_annotation(node, bound)
+
+
+def quote_annotation(node: ast.AST, bound: set[str] | None) -> None:
+    for field in FIELDS:
+        expression = getattr(node, field, None)
+        if expression and (bound is None or not list_names(expression) <= bound):
+            text = ast.Constant(ast.unparse(expression))
+            setattr(node, field, ast.copy_location(text, expression))
+
+
+def guard_in_functions(parent: ast.AST, scope: ast.AST, is_in_function: bool) -> None:
+    """Lets each statement inside of a function fall back to strings if its annotations fail."""
+    for node in ast.iter_child_nodes(parent):
+        if not isinstance(node, ast.expr):
+            inner = node if isinstance(node, (*FUNCTIONS, ast.ClassDef)) else scope
+            guard_in_functions(node, inner, is_in_function or isinstance(node, FUNCTIONS))
+    for field in "body", "orelse", "finalbody":
+        block = getattr(parent, field, None)
+        if block and is_in_function:
+            block[:] = [guard_statement(statement, scope) for statement in block]
+
+
+def guard_statement(statement: ast.stmt, scope: ast.AST) -> ast.stmt:
+    """Returns code that tries a statement's annotations, and then runs it with or without them."""
+    expressions = (getattr(n, f, None) for n in list_annotated(statement, scope) for f in FIELDS)
+    tried = [e for e in expressions if e and not isinstance(e, ast.Constant)]
+    if not tried or getattr(statement, "type_params", None):  # the trial cannot see those
+        return statement
+    quoted = copy.deepcopy(statement)
+    for node in list_annotated(quoted, scope):
+        quote_annotation(node, None)
+    trial = ast.Expr(ast.Tuple(tried, ast.Load()))
+    handler = ast.ExceptHandler(ast.Name("Exception", ast.Load()), None, [quoted])
+    guard = ast.Try([trial], [handler], [statement], [])
+    ast.copy_location(guard, statement)
+    return ast.fix_missing_locations(guard)
+
+
+def list_annotated(statement: ast.stmt, scope: ast.AST) -> list[ast.AST]:
+    """Returns the nodes whose annotations a statement evaluates."""
+    if isinstance(statement, FUNCTIONS):
+        return [statement, *ast.iter_child_nodes(statement.args)]
+    is_field = isinstance(statement, ast.AnnAssign) and isinstance(scope, ast.ClassDef)
+    return [statement] if is_field else []
 
 
 def list_names(expression: ast.expr) -> set[str]:
