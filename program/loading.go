@@ -167,6 +167,7 @@ func describeOpening(o *Options) pyproc.OpenRequest {
 			Shards: w.Shards, Processes: w.Program.Processes, Best: o.Checkpoint.Best,
 			Batch: w.Shards * w.UsersPerShard, Seed: w.Seed, Shuffle: w.Program.Shuffle, DropLast: w.Program.DropLast,
 			Validate: int64(w.Validation.Every), Stop: w.Stop, Waive: append([]string{}, w.Program.Waive.List()...),
+			Verifies: o.VerifyEvery > 0,
 		},
 	}
 }

@@ -66,6 +66,7 @@ type Plan struct {
 	Validate  int64    `json:"validate"` // a job.Period
 	Stop      job.Stop `json:"stop"`
 	Waive     []string `json:"waive"`
+	Verifies  bool     `json:"verifies"` // the job has how.verify
 }
 
 // ReferenceRequest takes the place of an OpenRequest. The program's own trainer then trains twice,

@@ -190,6 +190,15 @@ def test_large_outputs_that_no_hook_reads_are_not_sent() -> None:
     Run(return_output("self.predict()", hook), **TWO)
 
 
+def test_a_verified_job_sends_all_outputs_as_older_workers_do() -> None:
+    hook = """assert outputs["loss"] > 0
+    def predict(self):
+        sent = str(self.trainer.ringleader.hooks.recorder.last_report)
+        assert not self.global_step or len(sent) > 20_000
+        return list(torch.ones(20, 1000))"""
+    Run(return_output("self.predict()", hook), **TWO, verifies=True)
+
+
 @pytest.mark.parametrize(
     ("body", "keys"),
     [

@@ -59,3 +59,10 @@ class DataFile(TypedDict):
     path: str
     size: int
     modified_ns: int
+
+
+class Import(TypedDict):
+    """A package from outside of the program's folder."""
+
+    hash: str  # empty: this machine has no such package
+    direct: bool  # the program imports it, and not only an installed package

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any, TypedDict
 
-from .filemessages import DataFile, Usage
+from .filemessages import DataFile, Import, Usage
 from .streammessages import PartSize, StreamRequest
 
 
@@ -60,6 +60,7 @@ class Plan(TypedDict):
     validate: int  # steps between validations; 0: none; -1: an epoch
     stop: dict[str, Any]  # what.stop
     waive: list[str]
+    verifies: bool  # the job has how.verify
 
 
 class _OpenOptions(TypedDict, total=False):
@@ -302,13 +303,6 @@ class Outline(TypedDict, total=False):
     renamed: list[str]
     extra: list[RawTensor]
     lacking: list[str]
-
-
-class Import(TypedDict):
-    """A package from outside of the program's folder."""
-
-    hash: str  # empty: this machine has no such package
-    direct: bool  # the program imports it, and not only an installed package
 
 
 class SiteNote(TypedDict):

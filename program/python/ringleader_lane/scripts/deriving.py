@@ -19,6 +19,7 @@ def open_derived(
     plan = Plan(
         nproc=processes,
         waive=waive,
+        verifies=False,
         # The trainer decides the rest.
         shards=processes,
         batch=0,

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from ..core.errors import MODULE, Code
-from ..core.messages import Import
+from ..core.filemessages import Import
 from .ownership import is_installed, is_own
 from .stored import stored
 

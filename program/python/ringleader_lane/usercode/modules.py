@@ -14,8 +14,8 @@ from importlib.util import decode_source
 from types import CodeType
 
 from ..core.errors import Code, Refused
+from ..core.filemessages import Import
 from ..core.gate import pass_gate
-from ..core.messages import Import
 from .accesses import accesses
 from .imports import describe_loose, list_imports, parse_imports
 from .ownership import is_own, is_portable

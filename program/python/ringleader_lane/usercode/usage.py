@@ -7,8 +7,7 @@ import os
 import sys
 from collections.abc import Iterable, Iterator
 
-from ..core.filemessages import Package, Usage
-from ..core.messages import Import
+from ..core.filemessages import Import, Package, Usage
 from .accesses import accesses, read_content
 from .imports import OF_PYTHON, list_code, locate_package, parse_imports
 from .modules import Modules
