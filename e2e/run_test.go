@@ -103,6 +103,16 @@ func TestRunModule(t *testing.T) {
 		t.Fatalf("%v, expected success and a note about the optimizer:\n%s", err, output)
 	}
 	r.checkResult(t, "exported 2.0 to saved.ckpt")
+
+	// A scheduler must not take a run without its files for a success.
+	noError(t, os.WriteFile(filepath.Join(r.out, "break"), nil, 0o644))
+	cmd = exec.CommandContext(t.Context(), program, cmd.Args[1:]...)
+	cmd.Dir = project
+	output, err = cmd.CombinedOutput()
+	hasEnded := strings.Contains(string(output), "the script has reached its end")
+	if exitCode(err) != exitcode.Failed || !hasEnded || !strings.Contains(string(output), "Exporter could not save") {
+		t.Errorf("%v, expected a failure after the script's end:\n%s", err, output)
+	}
 }
 
 // TestRunFindsScripts: each of these scripts starts, and ends without training.

@@ -26,6 +26,8 @@ class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
         (out / "result").write_text(f"{self.text} to {pathlib.Path(self.best_model_path).name}")
 
     def _save_checkpoint(self, *arguments: Any) -> None:
+        if (out / "break").exists():
+            raise ValueError("this checkpoint cannot be written")
         super()._save_checkpoint(*arguments)
         self.text = f"exported {self.module.weight.item()}"
 
@@ -39,3 +41,5 @@ trainer = lightning.Trainer(
     accelerator="cpu", max_epochs=Settings().epochs, logger=False, callbacks=Exporter(out, "saved")
 )
 trainer.fit(Net(), torch.utils.data.DataLoader(torch.ones(8), 2))
+print("the script has reached its end")
+sys.exit(0)

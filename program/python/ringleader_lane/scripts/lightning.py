@@ -19,8 +19,11 @@ if TYPE_CHECKING:
     from lightning.pytorch.callbacks import ModelCheckpoint
 
 
-def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
-    """trainer is the script's. The adapter has one of its own, which has called the hooks."""
+def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> list[str]:
+    """Returns the names of the callbacks that have failed to save.
+
+    trainer is the script's. The adapter has one of its own, which has called the hooks.
+    """
     own, module = adapter.trainer, adapter.network
     called = own.callbacks
     attach_module(adapter, trainer)
@@ -51,6 +54,7 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
         private.call_teardown(adapter.library, trainer)
     trainer.state.status = adapter.find("trainer.states", "TrainerStatus").FINISHED
     trainer.state.stage = None
+    return [saver.name for saver in savers if saver.lacks_files]
 
 
 def undo_hooks(saver: Saver, result: Result, step: int) -> None:

@@ -1,7 +1,7 @@
 """Calls the hooks that a user's subclass of ModelCheckpoint has missed during the job.
 
 Its methods for saving often need what those hooks have prepared. The training is over, so no error
-in them may end the script.
+in them may end the script. But if the saving itself fails, the script does not count as a success.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ VALIDATION = (
     *("on_validation_epoch_end", "on_validation_end"),
 )
 END = "on_train_end", "on_fit_end"
+SAVING = "while it saves"  # the place of an error that is in no hook
 # The arguments after the trainer and the module.
 ARGUMENTS = {"on_train_batch_start": 2, "on_train_batch_end": 3}
 
@@ -43,6 +44,7 @@ class Saver:
         self.callback = callback
         self.base = adapter.library.callbacks.ModelCheckpoint
         self.name = type(callback).__name__
+        self.lacks_files = False  # the saving has failed
         self.explained: set[str] = set()  # the places of outlive_error that a note has named
         is_waived = adapter.unsupported.is_waived
         hooks = (n for n in list_overridden(callback, self.base) if n.startswith("on_"))
@@ -67,7 +69,7 @@ class Saver:
 
         @functools.cache
         def save_once() -> None:
-            with self.outlive_error("while it saves"):
+            with self.outlive_error(SAVING):
                 save()
 
         for hook in *TRAINING, *(VALIDATION if validates else ()), "on_train_epoch_end":
@@ -98,6 +100,7 @@ class Saver:
                 print_note(f"{self.name} has stopped {place}, since the training left it no batch")
         except Exception:
             traceback.print_exc()
+            self.lacks_files |= place == SAVING
             print_note(
                 f"{self.name} has failed {place}, so its files may be missing; its hooks run only "
                 "after the training, and only for the steps that are saved"

@@ -69,6 +69,7 @@ class Driver:
         self.interception = Interception(self.train, self.request["nproc"], may_use_gpu=True)
         self.has_trained = False
         self.has_stepped = False  # the script has stepped an optimizer before its call
+        self.failed_savers: list[str] = []  # see finish_fit
         self.loaded = -1  # the step of the state in its file
         self.modes = contextlib.ExitStack()  # of the code after the call
 
@@ -121,7 +122,8 @@ class Driver:
         try:
             run()
         except BaseException as error:
-            if self.has_trained or isinstance(error, KeyboardInterrupt):
+            is_success = isinstance(error, SystemExit) and not error.code
+            if not is_success and (self.has_trained or isinstance(error, KeyboardInterrupt)):
                 raise
             if isinstance(error, Refused) or may_need_strings(error):
                 self.leave(error)
@@ -130,8 +132,11 @@ class Driver:
                     refuse_sharding(error)
                 except Refused as refusal:
                     self.leave(refusal)
-            if not isinstance(error, SystemExit) or error.code:
+            if not is_success:
                 raise
+        if self.failed_savers:
+            names = " and ".join(self.failed_savers)
+            sys.exit(f"ringleader: {names} could not save; the job's own checkpoints are complete")
         if not self.has_trained:
             self.leave(Refused(OWN_LOOP if self.has_stepped else NO_CALL))
 
@@ -207,7 +212,8 @@ class Driver:
                 return finish_training(adapter, result, began)  # type: ignore[arg-type]
             from ..scripts.lightning import finish_fit
 
-            return finish_fit(adapter, call.trainer, result)  # type: ignore[arg-type]
+            self.failed_savers = finish_fit(adapter, call.trainer, result)  # type: ignore[arg-type]
+            return None
 
 
 def list_gpus(parts: list[Any]) -> list[int]:
