@@ -46,7 +46,8 @@ def list_cases() -> dict[str, Case]:
     script = (races.FOLDER / "bert.py").read_text()
     # transformers imports most of its code only when a name such as Trainer is first used.
     names = "BertConfig, BertForSequenceClassification, Trainer, TrainingArguments"
-    eager = script.replace("import transformers\n", f"import transformers\nfrom transformers import {names}\n")
+    late_import = "import transformers\n"
+    eager = script.replace(late_import, f"{late_import}from transformers import {names}\n")
     return {
         "readme": Case("the README's program", program, {}),
         "wide": Case("`wide`", wide.file.read_text(), wide.config),
