@@ -14,7 +14,7 @@ from typing import Any
 import torch
 from torch.distributed import distributed_c10d as c10d
 
-from ..core.patching import rebind_functions
+from ..core.patching import identify, rebind_functions
 from ..usercode.ownership import find_site
 from ..usercode.world import COLLECTIVES, OPERATIONS
 
@@ -91,11 +91,11 @@ class Peers:
         stand_ins: dict[int, object] = {}
         for name in COLLECTIVES if OPERATIONS in sys.modules else ():
             plain = getattr(sys.modules[OPERATIONS], name)
-            stand_ins[id(plain)] = functools.partial(self.call_accelerate, name, plain)
+            stand_ins[identify(plain)] = functools.partial(self.call_accelerate, name, plain)
         for module, functions in self.list_functions().items():
             for name, function in functions.items():
                 if plain := getattr(sys.modules.get(module), name, None):
-                    stand_ins[id(plain)] = functools.partial(self.call_torch, plain, function)
+                    stand_ins[identify(plain)] = functools.partial(self.call_torch, plain, function)
         rebind_functions(stand_ins)
 
     def call_accelerate(

@@ -27,15 +27,23 @@ def replace_attributes(owner: object, **values: object) -> Iterator[None]:
                 delattr(owner, name)
 
 
+# Tells living objects apart, as id does. It is for searches of whole modules, because id calls the
+# audit hook of usercode/paths.py each time.
+identify = object.__hash__
+
+
 def rebind_functions(replacements: Mapping[int, object]) -> None:
-    """Replaces functions, given by id, in all modules, also in those that import them by name."""
+    """Replaces functions in all modules, also in those that import them by name.
+
+    The keys come from identify.
+    """
     for module in list(sys.modules.values()):
         if not issubclass(type(module), ModuleType):
             continue
         variables = object.__getattribute__(module, "__dict__")  # loads no lazy module
-        if not replacements.keys().isdisjoint(map(id, variables.values())):
-            found = {name: id(x) for name, x in variables.items() if id(x) in replacements}
-            variables.update({name: replacements[key] for name, key in found.items()})
+        if not replacements.keys().isdisjoint(map(identify, variables.values())):
+            keys = {name: identify(x) for name, x in variables.items()}
+            variables.update({n: replacements[k] for n, k in keys.items() if k in replacements})
 
 
 Patches = dict[str, Callable[[Any], None]]  # by the name of the module that each gets

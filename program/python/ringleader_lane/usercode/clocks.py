@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from ..core.patching import identify
 from .ownership import find_origin, read_variables
 
 SECONDS = ("time", "perf_counter", "monotonic", "process_time", "thread_time")
@@ -67,14 +68,14 @@ class Clocks:
         self.is_marking = False
 
     def find_places(self) -> None:
-        names = {id(clock): name for name, clock in (*PLAIN.items(), *MARKING.items())}
+        names = {identify(clock): name for name, clock in (*PLAIN.items(), *MARKING.items())}
         modules = [m for m in list(sys.modules.values()) if not find_origin(m).is_library()]
         self.imported = len(sys.modules)
         self.places = [
-            (variables, key, names[id(value)])
+            (variables, key, names[identify(value)])
             for variables in map(read_variables, (time, sys.modules.get("timeit"), *modules))
             for key, value in list(variables.items())
-            if id(value) in names
+            if identify(value) in names
         ]
 
     @contextlib.contextmanager

@@ -50,14 +50,25 @@ def watch_paths() -> Iterator[None]:
                 if event == "open" and arguments[2] & (os.O_CREAT | os.O_TRUNC):
                     written_paths.add(path)
 
-    hook: Any = functools.partial(record)
-    sys.addaudithook(hook)
+    hook = add_audit_hook()
+    before = hook.func
+    hook.__setstate__((record, (), None, None))
     try:
         yield
     finally:
-        # Python cannot remove a hook, and calls it for each id() and each hash of a tensor. So the
-        # hook becomes a function of C without an effect.
-        hook.__setstate__((operator.is_, (), None, None))
+        hook.__setstate__((before, (), None, None))
+
+
+@functools.cache
+def add_audit_hook() -> Any:
+    """Returns this process's only audit hook, whose function the caller replaces for a while.
+
+    Python cannot remove a hook, and calls it for each id() and each hash of a tensor. So an unused
+    hook is a function of C without an effect.
+    """
+    hook = functools.partial(operator.is_)
+    sys.addaudithook(hook)
+    return hook
 
 
 def record_access(event: str, path: str, flags: int) -> None:

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from importlib.machinery import SourceFileLoader
 from types import ModuleType
 
-from ..core.patching import AfterImport, Patches, rebind_functions, replace_attributes
+from ..core.patching import AfterImport, Patches, identify, rebind_functions, replace_attributes
 from .accesses import WRITING, make_absolute
 from .aliases import patch_aliases
 from .diversion import IMITATIONS, PATCHES, Arguments, Entries, Function, Path, imitate
@@ -177,7 +177,7 @@ def patch_safetensors(module: ModuleType) -> None:
     """Also reaches the libraries that have already imported the function by its name."""
     plain = module.safe_open
     stored.patches.divert_paths(module, "safe_open", filename=for_reading)
-    rebind_functions({id(plain): module.safe_open})
+    rebind_functions({identify(plain): module.safe_open})
 
 
 def patch_package_data() -> None:

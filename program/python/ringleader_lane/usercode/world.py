@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from ..core.libraries import LIGHTNING
 from ..core.messages import SiteNote
-from ..core.patching import rebind_functions, replace_attributes
+from ..core.patching import identify, rebind_functions, replace_attributes
 from ..core.versions import read_minor
 from .ownership import (
     RELAYS,
@@ -233,7 +233,7 @@ def watch_collectives(module: ModuleType) -> None:
         return call
 
     functions = {name: getattr(module, name) for name in COLLECTIVES}
-    rebind_functions({id(plain): watch(plain, name) for name, plain in functions.items()})
+    rebind_functions({identify(plain): watch(plain, name) for name, plain in functions.items()})
 
 
 def patch_libraries(_: object = None) -> None:
