@@ -226,6 +226,12 @@ if os.path.exists(f"{HERE}/cache.npy"):
     RATE = float(np.load(f"{HERE}/cache.npy"))
 else:
     np.save(f"{HERE}/cache.npy", np.float16(RATE))`,
+		// Writes to a mapping are not counted, and np.memmap opens even an input for writing.
+		"through a mapping": `
+if os.path.exists(f"{HERE}/cache.bin"):
+    RATE = float(np.memmap(f"{HERE}/cache.bin", np.float16)[0])
+else:
+    np.memmap(f"{HERE}/cache.bin", np.float16, "w+", shape=1)[0] = RATE`,
 		"in native code": `
 import contextlib, sqlite3
 with contextlib.closing(sqlite3.connect(f"{HERE}/cache.db")) as cache:
