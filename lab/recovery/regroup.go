@@ -39,7 +39,8 @@ func (w *regroupWatch) waitForSteps(ctx context.Context) error {
 			return err
 		}
 		if !ok {
-			return fmt.Errorf("%d of %d workers have made no step of a new generation within %v", len(missing), members, trialLimit)
+			stall := fmt.Errorf("%d of %d workers have made no step after generation %d within %v", len(missing), members, w.before, trialLimit)
+			return w.explainStall(ctx, stall)
 		}
 		if m.From == w.stalled {
 			continue

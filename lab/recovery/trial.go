@@ -20,6 +20,7 @@ import (
 )
 
 const (
+	jobKey      = "recovery"
 	steadySteps = 4 // that the gang completes undisturbed before each fault
 	trialLimit  = 60 * time.Second
 	leaderWatch = 3 * time.Second // how long steps are timed after the death of the leader
@@ -87,7 +88,7 @@ func (b *bench) startJob(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	_, err = b.cluster.Client.Submit(ctx, &rpcpb.SubmitJobRequest{Key: "recovery", Spec: spec})
+	_, err = b.cluster.Client.Submit(ctx, &rpcpb.SubmitJobRequest{Key: jobKey, Spec: spec})
 	return err
 }
 
@@ -140,7 +141,8 @@ func (b *bench) measureSteps(ctx context.Context, times *[]time.Duration) error 
 		case err != nil:
 			return err
 		case !ok:
-			return fmt.Errorf("the gang has not made %d steps on %d workers within %v", steadySteps, len(b.gang), trialLimit)
+			stall := fmt.Errorf("the gang has not made %d steps on %d workers within %v", steadySteps, len(b.gang), trialLimit)
+			return b.explainStall(ctx, stall)
 		case m.Name != "step" || m.Step == before:
 		case m.Size != len(b.gang) || m.Generation != generation:
 			intervals, generation = nil, 0
@@ -213,7 +215,7 @@ func (b *bench) injectFault(ctx context.Context, target *cluster.Process) (resto
 		return func() error { b.removeWorker(joiner); joiner.Drain(); return nil }, nil
 	case "shrink":
 		setMax := func(n int) error {
-			_, err := b.cluster.Client.Change(ctx, "recovery", fmt.Sprint("how.workers.max=", n))
+			_, err := b.cluster.Client.Change(ctx, jobKey, fmt.Sprint("how.workers.max=", n))
 			return err
 		}
 		return func() error { return setMax(len(b.gang)) }, setMax(len(b.gang) - len(b.gang)/2)
