@@ -110,7 +110,8 @@ func TestRunModule(t *testing.T) {
 	cmd.Dir = project
 	output, err = cmd.CombinedOutput()
 	hasEnded := strings.Contains(string(output), "the script has reached its end")
-	if exitCode(err) != exitcode.Failed || !hasEnded || !strings.Contains(string(output), "Exporter could not save") {
+	namesBoth := strings.Contains(string(output), "Exporter and Tracer could not save")
+	if exitCode(err) != exitcode.Failed || !hasEnded || !namesBoth {
 		t.Errorf("%v, expected a failure after the script's end:\n%s", err, output)
 	}
 }

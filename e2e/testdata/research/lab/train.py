@@ -17,6 +17,12 @@ class Settings:
 
 
 class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
+    batch: torch.Tensor | None = None
+
+    def on_train_batch_start(self, trainer: object, module: Net, batch: Any, index: int) -> None:
+        self.batch = batch
+        self.batches = [batch]
+
     def on_train_start(self, trainer: lightning.Trainer, module: Net) -> None:
         module.weight.data.fill_(100)  # the job has not called the hook, so no file may show this
 
@@ -28,8 +34,15 @@ class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
     def _save_checkpoint(self, *arguments: Any) -> None:
         if (out / "break").exists():
             raise ValueError("this checkpoint cannot be written")
+        if self.batch is not None:
+            print("an example has the shape", self.batch.shape)
         super()._save_checkpoint(*arguments)
         self.text = f"exported {self.module.weight.item()}"
+
+
+class Tracer(Exporter):
+    def _save_checkpoint(self, *arguments: Any) -> None:
+        print("an example has the shape", self.batches[0].shape)
 
 
 assert __name__ == "__main__"
@@ -37,8 +50,11 @@ assert dataclasses.fields(Settings)[0].type is int
 out = pathlib.Path(sys.argv[1])
 lightning.seed_everything(1)
 torch.optim.SGD([torch.rand(1)]).step()
+savers = [Exporter(out, "saved")]
+if (out / "break").exists():
+    savers.append(Tracer(out / "traced"))
 trainer = lightning.Trainer(
-    accelerator="cpu", max_epochs=Settings().epochs, logger=False, callbacks=Exporter(out, "saved")
+    accelerator="cpu", max_epochs=Settings().epochs, logger=False, callbacks=savers
 )
 trainer.fit(Net(), torch.utils.data.DataLoader(torch.ones(8), 2))
 print("the script has reached its end")

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from ..core.patching import replace_attributes
-from ..trainers.attributes.placeholders import Placeholder, Unavailable
+from ..trainers.attributes.placeholders import Placeholder, Unavailable, is_placeholder
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
 from ..trainers.unsupported import list_overridden
@@ -45,7 +45,7 @@ class Saver:
         self.base = adapter.library.callbacks.ModelCheckpoint
         self.name = type(callback).__name__
         self.lacks_files = False  # the saving has failed
-        self.explained: set[str] = set()  # the places of outlive_error that a note has named
+        self.explained: set[str] = set()  # the effects that explain_missing_batch has named
         is_waived = adapter.unsupported.is_waived
         hooks = (n for n in list_overridden(callback, self.base) if n.startswith("on_"))
         self.hooks = set() if is_waived(self.name) else {n for n in hooks if not is_waived(n)}
@@ -85,8 +85,27 @@ class Saver:
             return
         missing = [Placeholder("a batch, and the training is over")] * ARGUMENTS.get(hook, 0)
         stand_in = {hook: lambda *_, **__: inherited()}
+        before = dict(vars(self.callback))
         with replace_attributes(self.base, **stand_in), self.outlive_error(f"in {hook}"):
             getattr(self.callback, hook)(self.trainer, self.adapter.network, *missing)
+        self.drop_placeholders(before)
+
+    def drop_placeholders(self, before: dict[str, object]) -> None:
+        """Restores the attributes in which a hook has kept the missing batch.
+
+        The saving would take such an attribute for a real batch, and fail.
+        """
+        attributes = vars(self.callback)
+        for name in [name for name, value in attributes.items() if is_placeholder(value)]:
+            del attributes[name]
+            if name in before:
+                attributes[name] = before[name]
+            self.explain_missing_batch(f"keeps its earlier value of {name}")
+
+    def explain_missing_batch(self, effect: str) -> None:
+        if effect not in self.explained:
+            self.explained.add(effect)
+            print_note(f"{self.name} {effect}, since the training left it no batch")
 
     @contextlib.contextmanager
     def outlive_error(self, place: str) -> Iterator[None]:
@@ -95,9 +114,8 @@ class Saver:
         except OSError:  # such as a full disk, which no missed hook explains
             raise
         except Unavailable:
-            if place not in self.explained:
-                self.explained.add(place)
-                print_note(f"{self.name} has stopped {place}, since the training left it no batch")
+            self.lacks_files |= place == SAVING
+            self.explain_missing_batch(f"has stopped {place}")
         except Exception:
             traceback.print_exc()
             self.lacks_files |= place == SAVING
