@@ -287,7 +287,7 @@ bench-summary = python3 scripts/bench/summary.py
 
 # One after the other, also under make -j, so that no benchmark disturbs another.
 .PHONY: bench-readme
-bench-readme: ## measure all figures in the README's section on speed; needs root; 40 minutes
+bench-readme: ## measure all figures in the README's section on speed; needs root; 50 minutes
 	$(MAKE) bench-programs BENCH=
 	$(MAKE) bench-network BENCH=
 	$(MAKE) bench-start BENCH=
@@ -299,7 +299,7 @@ bench-programs: build ## race programs against a plain loop and DistributedDataP
 	$(bench-summary)
 
 .PHONY: bench-default-job
-bench-default-job: build ## compare PinnerFormer's default job with PyTorch, and write docs/internals/benchmarks.md; 10 minutes
+bench-default-job: build ## compare PinnerFormer's default job with PyTorch, and write docs/internals/benchmarks.md; 15 minutes
 	$(bench-python) scripts/bench/default_job.py --ringleader $(BIN) $(BENCH)
 	$(bench-summary)
 
