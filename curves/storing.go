@@ -58,14 +58,36 @@ type Storing struct {
 
 // Store starts to store the steps of a generation. The caller must call End.
 func (r *Recorder) Store(to Target) *Storing {
-	s := &Storing{recorder: r, to: to, nextFile: fileSteps}
-	s.due, s.end, s.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.storing = r.startStoring(to)
+	return r.storing
+}
+
+// startStoring returns a Storing that waits for the earlier ones. The caller holds mu.
+func (r *Recorder) startStoring(to Target) *Storing {
+	s := &Storing{recorder: r, to: to, nextFile: fileSteps}
+	s.due, s.end, s.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
 	s.before, r.last = r.last, s.done
-	r.storing = s
 	go s.run()
 	return s
+}
+
+// Flush stores the entries so far, and waits for that until ctx ends. Between Store and End it
+// leaves them to the running Storing, and returns at once.
+func (r *Recorder) Flush(ctx context.Context, to Target) {
+	r.mu.Lock()
+	if r.storing != nil {
+		r.mu.Unlock()
+		return
+	}
+	s := r.startStoring(to)
+	r.mu.Unlock()
+	close(s.end)
+	select {
+	case <-s.done:
+	case <-ctx.Done():
+	}
 }
 
 // End stores the last steps in the background. It returns at once.

@@ -19,20 +19,32 @@ func (g *generation) beginCurves() (end func()) {
 	if g.rank != 0 {
 		return func() {}
 	}
-	return g.storeCurves(step)
+	return recorder.Store(g.makeCurvesTarget(step)).End
 }
 
-// storeCurves starts to store what the store lacks of the curves, and all after a step.
-func (g *generation) storeCurves(step ringleader.Step) (end func()) {
+// storeScores adds evaluations to the job's curves. It also works on a member that is not rank 0 or
+// does not train, such as one that stores its state after it has left the gang. step is that of the
+// checkpoint which the member is storing.
+func (g *generation) storeScores(ctx context.Context, step ringleader.Step, scores []curves.Entry) {
+	recorder := &g.agent.curves
+	recorder.SelectJob(ringleader.JobID(g.assign.JobId))
+	for _, score := range scores {
+		recorder.AddEvaluation(score)
+	}
+	recorder.Flush(ctx, g.makeCurvesTarget(step))
+}
+
+// makeCurvesTarget asks for what the store lacks of the curves, and for all after a step.
+func (g *generation) makeCurvesTarget(step ringleader.Step) curves.Target {
 	how, open := g.spec.How, g.agent.stores.openerFor(g.assign.JobId)
-	return g.agent.curves.Store(curves.Target{
+	return curves.Target{
 		Open:       func(ctx context.Context) (checkpoints.Store, error) { return open(ctx, how.Store) },
 		Limit:      time.Duration(how.Deadlines.Store),
 		Generation: ringleader.Generation(g.assign.Generation),
 		Step:       step,
 		Run:        g.runNumber(),
 		Log:        g.agent.cfg.Log.With("job", g.assign.JobId),
-	}).End
+	}
 }
 
 // recordStep adds a completed step to the curves.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"math"
 	"time"
 
@@ -84,8 +85,7 @@ func (ev *evaluator) recordScores(m *rpcpb.WriteManifest) {
 		}
 	}
 	if ev.gen.rank != 0 && ev.gen.ctx.Err() == nil {
-		ev.gen.storeCurves(ringleader.Step(m.Step))()
-		ev.gen.agent.curves.Wait()
+		ev.gen.agent.curves.Flush(context.Background(), ev.gen.makeCurvesTarget(ringleader.Step(m.Step)))
 	}
 }
 

@@ -86,7 +86,7 @@ func (a *agent) storeForgotten(ctx context.Context, g *generation, h *rpcpb.Hold
 		return errors.New("the worker held no trained state")
 	}
 	if g.rank == 0 { // the scores may have missed the store during an outage
-		g.storeCurves(ringleader.Step(h.Step))()
+		a.curves.Store(g.makeCurvesTarget(ringleader.Step(h.Step))).End()
 	}
 	return a.awaitStored(ctx, g, h)
 }

@@ -27,7 +27,7 @@ type inheritance struct {
 	spec    *job.Spec
 	rules   rankingRules
 	origins *originWriter
-	curves  *curves.Recorder
+	record  func(ctx context.Context, step ringleader.Step, scores []curves.Entry) // see storeScores
 	open    func(ctx context.Context, url string) (checkpoints.Store, error)
 	note    func(text string) // adds a line to the job's history
 
@@ -42,7 +42,7 @@ func newInheritance(g *generation) *inheritance {
 		spec:    &g.spec,
 		rules:   g.ranking,
 		origins: &g.origins,
-		curves:  &g.agent.curves,
+		record:  g.storeScores,
 		open:    g.agent.cfg.OpenStore,
 		note:    func(text string) { g.replica.note(text) },
 	}
@@ -79,11 +79,15 @@ func (in *inheritance) inheritBest(ctx context.Context, from, to checkpoints.Sto
 		return nil, err
 	}
 	metric := curves.Metric{Name: found.Metric.Name, Lowest: found.Metric.Lowest, Guessed: found.Metric.Guessed}
+	var scores []curves.Entry
 	for _, c := range found.Checkpoints {
 		if c.Score != nil {
 			score := &curves.Score{Metric: metric, Value: metric.Orient(*c.Score)}
-			in.curves.AddEvaluation(curves.Entry{Step: ringleader.Step(c.Step), Time: time.Now(), Score: score})
+			scores = append(scores, curves.Entry{Step: ringleader.Step(c.Step), Time: time.Now(), Score: score})
 		}
+	}
+	if len(scores) > 0 {
+		in.record(ctx, heir.Storing, scores)
 	}
 	return found, nil
 }

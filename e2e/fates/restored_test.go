@@ -2,6 +2,7 @@ package fates
 
 import (
 	"bytes"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -67,6 +68,25 @@ func TestSurvivingGangReportsItsBest(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestInheritedBestOutlivesTheLeader: a job resumes a run, and is forgotten before its first
+// checkpoint. Its workers then copy the run's best checkpoint after they have stopped training. The
+// score must reach the store too, since the third job cannot evaluate that checkpoint again.
+func TestInheritedBestOutlivesTheLeader(t *testing.T) {
+	testSite(t, func(s *site) {
+		id := s.submit(drawnJobs[1], nil)
+		s.awaitStep(id, bestStep+1)
+		for range 2 {
+			s.turnBack(s.saveNothing(), false)
+			id = slices.Collect(maps.Keys(s.jobs))[0]
+			s.awaitStep(id, 1)
+		}
+		s.awaitResult(id)
+		if j := s.readJob(id); j.Best.GetStep() != bestStep {
+			t.Errorf("the best checkpoint is %v; expected step %d:\n%s", j.Best, bestStep, eventsOf(j))
+		}
+	})
 }
 
 // TestSearchHurtsNoOrdinaryJob: the leader changes, and nothing is lost. The job ends even if its
