@@ -93,7 +93,7 @@ func checkTermsKnowNoLaterAction(t *testing.T, importFlags ...string) {
 
 	bare := filepath.Join(dir, "after0")
 	noError(t, os.RemoveAll(filepath.Join(bare, "growth")))
-	if _, told, err := runProgram(t, "checkpoint", "choose-terms", run, "--data", bare); err != nil || !strings.Contains(told, "vectors of new items know") {
+	if _, told, err := runProgram(t, "checkpoint", "choose-terms", run, "--data", bare); err != nil || !strings.Contains(told, "tuned with item vectors that were computed from the same days") {
 		t.Errorf("without growth/: %v; want a note:\n%s", err, told)
 	}
 }
