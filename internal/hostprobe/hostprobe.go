@@ -39,6 +39,20 @@ func decodeBoth(here, there string) (a, b probe, ok bool) {
 
 func haveDifferentLibcs(a, b probe) bool { return a.Libc != "" && b.Libc != "" && a.Libc != b.Libc }
 
+// putCommonFirst moves the probe's survey of elementary functions, whose names end with a type as
+// in "numpy.arccos(float32)", behind the operations that programs use most.
+func putCommonFirst(operations []string) []string {
+	var common, surveyed []string
+	for _, name := range operations {
+		if strings.HasSuffix(name, ")") {
+			surveyed = append(surveyed, name)
+		} else {
+			common = append(common, name)
+		}
+	}
+	return slices.Concat(common, surveyed)
+}
+
 // Compare names the operations whose results differ between two probes, and both CPUs. It returns
 // "" if there are none. where describes the second probe, as in "where the job was opened".
 func Compare(here, there, where string) string {
@@ -51,6 +65,7 @@ func Compare(here, there, where string) string {
 	}
 	// A note in a job's history has a limited length.
 	const named = 5
+	operations = putCommonFirst(operations)
 	list := strings.Join(operations[:min(named, len(operations))], ", ")
 	if more := len(operations) - named; more > 0 {
 		list += fmt.Sprintf(" and %d more", more)

@@ -27,6 +27,14 @@ func TestNotes(t *testing.T) {
 	}
 }
 
+func TestCommonOperationsAreNamedFirst(t *testing.T) {
+	const here = `{"hashes": {"numpy.arccos(float32)": "1", "numpy.log": "1", "torch.randn": "1"}}`
+	got := Compare(here, strings.ReplaceAll(here, `"1"`, `"2"`), "there")
+	if expected := "of numpy.log, torch.randn, numpy.arccos(float32) differ"; !strings.Contains(got, expected) {
+		t.Errorf("%q lacks %q", got, expected)
+	}
+}
+
 func TestOnlyComputedValuesAreBlamedOnTheCPU(t *testing.T) {
 	describe := func(digest, sample, source string) job.What {
 		return job.What{DataDigest: digest, Program: job.Program{DataSample: sample, Source: source}}
