@@ -254,3 +254,27 @@ func TestEvaluationsAreStoredAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// TestLateEvaluationsOfAnotherJob: a worker has begun a job, and the saver of its previous job then
+// hands in an evaluation. Each store gets the entries of its own job.
+func TestLateEvaluationsOfAnotherJob(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		m := &member{store: mem.New()}
+		m.train(1, false, 0, 5)
+
+		previous := mem.New()
+		open := func(context.Context) (checkpoints.Store, error) { return previous, nil }
+		to := Target{Open: open, Limit: time.Second, Generation: 1, Step: 3, Log: slog.New(slog.DiscardHandler)}
+		late := Entry{Step: 3, Time: time.Now(), Values: []Value{{"recall", 0.5}}}
+		m.StoreEvaluations(t.Context(), "job-previous", []Entry{late}, to)
+		list, err := Read(t.Context(), previous)
+		noError(t, err)
+		if len(list) != 1 || list[0].Name != "recall" {
+			t.Errorf("the previous job has the curves %v; expected only recall", list)
+		}
+
+		m.train(2, true, 5, 6)
+		m.Wait()
+		checkLosses(t, m.store, 6)
+	})
+}

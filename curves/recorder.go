@@ -13,7 +13,7 @@ const (
 )
 
 // Recorder remembers the newest steps of the job that a worker trains. A worker has one Recorder
-// for all its generations. Only Flush and Wait wait for a store.
+// for all its generations. Only Flush, StoreEvaluations and Wait wait for a store.
 type Recorder struct {
 	mu    sync.Mutex
 	job   ringleader.JobID
@@ -24,21 +24,14 @@ type Recorder struct {
 	last        chan struct{}
 }
 
-// SelectJob forgets the steps and evaluations of any other job.
-func (r *Recorder) SelectJob(job ringleader.JobID) {
+// Begin prepares for a generation that begins after a step. The Recorder forgets later steps, since
+// the gang makes them again, and all steps of another job.
+func (r *Recorder) Begin(job ringleader.JobID, step ringleader.Step) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.job != job {
 		r.job, r.steps, r.evaluations = job, nil, nil
 	}
-}
-
-// Begin prepares for a generation that begins after a step. The Recorder forgets later steps, since
-// the gang makes them again, and all steps of another job.
-func (r *Recorder) Begin(job ringleader.JobID, step ringleader.Step) {
-	r.SelectJob(job)
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	isLater := func(e Entry) bool { return e.Step > step }
 	r.steps, r.evaluations = slices.DeleteFunc(r.steps, isLater), slices.DeleteFunc(r.evaluations, isLater)
 	if n := len(r.steps); n > 0 && r.steps[n-1].Step != step {
@@ -63,6 +56,11 @@ func (r *Recorder) AddStep(e Entry) {
 func (r *Recorder) AddEvaluation(e Entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.addEvaluation(e)
+}
+
+// addEvaluation is AddEvaluation for a caller that holds mu.
+func (r *Recorder) addEvaluation(e Entry) {
 	if len(r.evaluations) < maxEvaluations {
 		r.evaluations = append(r.evaluations, e)
 	}

@@ -90,6 +90,21 @@ func (r *Recorder) Flush(ctx context.Context, to Target) {
 	}
 }
 
+// StoreEvaluations records evaluations of a job, and stores them as Flush does. The worker may not
+// have begun that job, or may have moved on to another one, whose entries then stay as they are.
+func (r *Recorder) StoreEvaluations(ctx context.Context, job ringleader.JobID, evaluations []Entry, to Target) {
+	r.mu.Lock()
+	owner := r
+	if r.job != job {
+		owner = &Recorder{job: job}
+	}
+	for _, e := range evaluations {
+		owner.addEvaluation(e)
+	}
+	r.mu.Unlock()
+	owner.Flush(ctx, to)
+}
+
 // End stores the last steps in the background. It returns at once.
 func (s *Storing) End() {
 	s.recorder.mu.Lock()

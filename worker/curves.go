@@ -26,12 +26,7 @@ func (g *generation) beginCurves() (end func()) {
 // does not train, such as one that stores its state after it has left the gang. step is that of the
 // checkpoint which the member is storing.
 func (g *generation) storeScores(ctx context.Context, step ringleader.Step, scores []curves.Entry) {
-	recorder := &g.agent.curves
-	recorder.SelectJob(ringleader.JobID(g.assign.JobId))
-	for _, score := range scores {
-		recorder.AddEvaluation(score)
-	}
-	recorder.Flush(ctx, g.makeCurvesTarget(step))
+	g.agent.curves.StoreEvaluations(ctx, ringleader.JobID(g.assign.JobId), scores, g.makeCurvesTarget(step))
 }
 
 // makeCurvesTarget asks for what the store lacks of the curves, and for all after a step.

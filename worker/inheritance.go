@@ -27,7 +27,7 @@ type inheritance struct {
 	spec    *job.Spec
 	rules   rankingRules
 	origins *originWriter
-	record  func(ctx context.Context, step ringleader.Step, scores []curves.Entry) // see storeScores
+	record  func(ctx context.Context, step ringleader.Step, scores []curves.Entry)
 	open    func(ctx context.Context, url string) (checkpoints.Store, error)
 	note    func(text string) // adds a line to the job's history
 
