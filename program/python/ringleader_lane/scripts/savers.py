@@ -9,14 +9,16 @@ from __future__ import annotations
 import contextlib
 import functools
 import traceback
+import weakref
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from ..core.patching import replace_attributes
-from ..trainers.attributes.placeholders import Placeholder, Unavailable, is_placeholder
+from ..trainers.attributes.placeholders import Placeholder, Unavailable
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
 from ..trainers.unsupported import list_overridden
+from .contents import Contents
 from .loading import print_note
 
 if TYPE_CHECKING:
@@ -83,24 +85,31 @@ class Saver:
         """inherited takes the place of Lightning's own hook, which would decide about saving."""
         if hook not in self.hooks:
             return
-        missing = [Placeholder("a batch, and the training is over")] * ARGUMENTS.get(hook, 0)
         stand_in = {hook: lambda *_, **__: inherited()}
-        before = dict(vars(self.callback))
+        method = functools.partial(getattr(self.callback, hook), self.trainer, self.adapter.network)
         with replace_attributes(self.base, **stand_in), self.outlive_error(f"in {hook}"):
-            getattr(self.callback, hook)(self.trainer, self.adapter.network, *missing)
-        self.drop_placeholders(before)
+            if hook in ARGUMENTS:
+                self.call_without_batch(hook, method)
+            else:
+                method()
 
-    def drop_placeholders(self, before: dict[str, object]) -> None:
-        """Restores the attributes in which a hook has kept the missing batch.
+    def call_without_batch(self, hook: str, method: Callable[..., object]) -> None:
+        """Undoes the hook's changes to the callback if it fails, or keeps the batch for later.
 
-        The saving would take such an attribute for a real batch, and fail.
+        Otherwise the saving would take the placeholder for a real batch, and fail.
         """
-        attributes = vars(self.callback)
-        for name in [name for name, value in attributes.items() if is_placeholder(value)]:
-            del attributes[name]
-            if name in before:
-                attributes[name] = before[name]
-            self.explain_missing_batch(f"keeps its earlier value of {name}")
+        before = Contents(self.callback)
+        batch = Placeholder("a batch, and the training is over")
+        kept = weakref.ref(batch)
+        try:
+            method(*[batch] * ARGUMENTS[hook])
+        except Exception:
+            before.restore()
+            raise
+        del batch
+        if kept() is not None:
+            before.restore()
+            self.explain_missing_batch(f"keeps none of the changes that {hook} has made")
 
     def explain_missing_batch(self, effect: str) -> None:
         if effect not in self.explained:
