@@ -139,7 +139,13 @@ func (w *realWorld) submit(c runmodel.Command, args []string) (output, final str
 		_, _ = w.tryCommand("job delete", c.Name) // a worker may have refused the job
 		return string(out), ""
 	}
-	return string(out), w.export(c.Name)
+	final = w.export(c.Name)
+	// A pruned job still reports its result, with a warning that it cannot be exported any more.
+	commits := commitLine.FindAllStringSubmatch(string(out), -1)
+	if final == "" && len(commits) > 0 && strings.Contains(string(out), "it was pruned") {
+		final = commits[len(commits)-1][1]
+	}
+	return string(out), final
 }
 
 // trainLocally runs `local`. To end it early, a fault freezes its worker between two checkpoints.
