@@ -20,20 +20,25 @@ class Contents:
     def __init__(self, holder: object) -> None:
         self.containers: list[tuple[Any, list[object]]] = []
         seen: set[int] = set()
-        pending: list[object] = [vars(holder)]
+        # The holder may refer to a whole data set, so each type is examined only once.
+        ignored_types: set[type] = set()
+        pending: list[Any] = [vars(holder)]
         while pending:
             value = pending.pop()
-            if id(value) in seen:
+            kind = type(value)
+            if kind in ignored_types or id(value) in seen:
                 continue
             seen.add(id(value))
-            if isinstance(value, CHANGEABLE):
+            if issubclass(kind, CHANGEABLE):
                 members = list_members(value)
                 self.containers.append((value, members))
                 pending.extend(members)
-            elif isinstance(value, tuple):
+            elif issubclass(kind, tuple):
                 pending.extend(value)
             elif is_users_object(value) and hasattr(value, "__dict__"):
                 pending.append(vars(value))
+            else:
+                ignored_types.add(kind)
 
     def restore(self) -> None:
         for container, members in self.containers:
