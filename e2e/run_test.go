@@ -99,8 +99,9 @@ func TestRunModule(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), program, append(r.flags, "-m", "lab.train", r.out)...)
 	cmd.Dir = project
 	output, err := cmd.CombinedOutput()
-	if err != nil || !strings.Contains(string(output), "steps an optimizer before") {
-		t.Fatalf("%v, expected success and a note about the optimizer:\n%s", err, output)
+	notes := []string{"steps an optimizer before", "Exporter.on_train_batch_start is not called"}
+	if err != nil || !containsAll(string(output), notes) {
+		t.Fatalf("%v, expected success and the notes %q:\n%s", err, notes, output)
 	}
 	r.checkResult(t, "exported 2.0 to saved.ckpt")
 

@@ -3,7 +3,7 @@
 import dataclasses
 import pathlib
 import sys
-from typing import Any
+from typing import Any, ClassVar
 
 import lightning
 import torch
@@ -16,26 +16,15 @@ class Settings:
     epochs: int = 1
 
 
-@dataclasses.dataclass
-class History:
-    batches: list[torch.Tensor] = dataclasses.field(default_factory=list)
-
-
 class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
-    batch: torch.Tensor | None = None
-    has_loss = False
-
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        self.history = History()
+    batches: ClassVar[list[torch.Tensor]] = []
 
     def on_train_batch_start(self, trainer: object, module: Net, batch: Any, index: int) -> None:
-        self.batch = batch
-        self.history.batches.append(batch)
+        self.batches.append(batch)
 
-    def on_train_batch_end(self, trainer: object, module: Net, outputs: Any, *_: Any) -> None:
-        self.has_loss = True
-        self.loss = outputs["loss"]
+    def on_train_batch_end(self, trainer: lightning.Trainer, module: Net, *others: Any) -> None:
+        self.verb = "exported"
+        super().on_train_batch_end(trainer, module, *others)
 
     def on_train_start(self, trainer: lightning.Trainer, module: Net) -> None:
         module.weight.data.fill_(100)  # the job has not called the hook, so no file may show this
@@ -48,19 +37,15 @@ class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
     def _save_checkpoint(self, *arguments: Any) -> None:
         if (out / "break").exists():
             raise ValueError("this checkpoint cannot be written")
-        if self.batch is not None:
-            print("an example has the shape", self.batch.shape)
-        for batch in self.history.batches:
+        for batch in self.batches:
             print("an example has the shape", batch.shape)
-        if self.has_loss:
-            print("the loss is", self.loss)
         super()._save_checkpoint(*arguments)
-        self.text = f"exported {self.module.weight.item()}"
+        self.text = f"{self.verb} {self.module.weight.item()}"
 
 
 class Tracer(Exporter):
     def _save_checkpoint(self, *arguments: Any) -> None:
-        print("an example has the shape", self.history.batches[0].shape)
+        print("an example has the shape", self.batches[0].shape)
 
 
 assert __name__ == "__main__"

@@ -19,7 +19,16 @@ if TYPE_CHECKING:
     from lightning.pytorch.callbacks import ModelCheckpoint
 
 
-def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> list[str]:
+def prepare_savers(adapter: LightningAdapter, trainer: pl.Trainer) -> list[Saver]:
+    """Must precede the training, during which the user may edit the files that it reads."""
+    kind = adapter.library.callbacks.ModelCheckpoint
+    uncalled = [c for c in adapter.given_callbacks if c not in adapter.trainer.callbacks]
+    return [Saver(adapter, trainer, c) for c in uncalled if isinstance(c, kind)]
+
+
+def finish_fit(
+    adapter: LightningAdapter, trainer: Any, savers: list[Saver], result: Result
+) -> list[str]:
     """Returns the names of the callbacks that have failed to save.
 
     trainer is the script's. The adapter has one of its own, which has called the hooks.
@@ -29,7 +38,6 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> list[
     attach_module(adapter, trainer)
     others = [callback for callback in trainer.callbacks if callback not in called]
     kind = adapter.library.callbacks.ModelCheckpoint
-    savers = [Saver(adapter, trainer, c) for c in others if isinstance(c, kind)]
     for callback in others:
         if isinstance(callback, kind) or "SaveConfigCallback" in name_library_classes(callback):
             callback.setup(trainer, module, stage="fit")

@@ -9,16 +9,14 @@ from __future__ import annotations
 import contextlib
 import functools
 import traceback
-import weakref
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from ..core.patching import replace_attributes
-from ..trainers.attributes.placeholders import Placeholder, Unavailable
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
+from ..trainers.lightning.readers import may_use_batch
 from ..trainers.unsupported import list_overridden
-from .contents import Contents
 from .loading import print_note
 
 if TYPE_CHECKING:
@@ -33,7 +31,7 @@ VALIDATION = (
 )
 END = "on_train_end", "on_fit_end"
 SAVING = "while it saves"  # the place of an error that is in no hook
-# The arguments after the trainer and the module.
+# The number of arguments that describe a batch. They follow the trainer and the module.
 ARGUMENTS = {"on_train_batch_start": 2, "on_train_batch_end": 3}
 
 
@@ -47,12 +45,19 @@ class Saver:
         self.base = adapter.library.callbacks.ModelCheckpoint
         self.name = type(callback).__name__
         self.lacks_files = False  # the saving has failed
-        self.explained: set[str] = set()  # the effects that explain_missing_batch has named
         is_waived = adapter.unsupported.is_waived
         hooks = (n for n in list_overridden(callback, self.base) if n.startswith("on_"))
         self.hooks = set() if is_waived(self.name) else {n for n in hooks if not is_waived(n)}
+        # The batches are gone, and the saving would take a stand-in for a real one.
+        batch_hooks = self.hooks & ARGUMENTS.keys()
+        self.skipped = {hook for hook in batch_hooks if may_use_batch(callback, self.base, hook)}
 
     def begin(self) -> None:
+        for hook in sorted(self.skipped):
+            print_note(
+                f"{self.name}.{hook} is not called, because it may use a batch or its index, "
+                "and the hooks of a ModelCheckpoint run only after the training"
+            )
         for hook in BEGINNING:
             self.call_hook(hook)
 
@@ -83,38 +88,13 @@ class Saver:
 
     def call_hook(self, hook: str, inherited: Callable[[], None] = lambda: None) -> None:
         """inherited takes the place of Lightning's own hook, which would decide about saving."""
-        if hook not in self.hooks:
+        if hook not in self.hooks or hook in self.skipped:
             return
         stand_in = {hook: lambda *_, **__: inherited()}
-        method = functools.partial(getattr(self.callback, hook), self.trainer, self.adapter.network)
+        method = getattr(self.callback, hook)
+        unused = [None] * ARGUMENTS.get(hook, 0)
         with replace_attributes(self.base, **stand_in), self.outlive_error(f"in {hook}"):
-            if hook in ARGUMENTS:
-                self.call_without_batch(hook, method)
-            else:
-                method()
-
-    def call_without_batch(self, hook: str, method: Callable[..., object]) -> None:
-        """Undoes the hook's changes to the callback if it fails, or keeps the batch for later.
-
-        Otherwise the saving would take the placeholder for a real batch, and fail.
-        """
-        before = Contents(self.callback)
-        batch = Placeholder("a batch, and the training is over")
-        kept = weakref.ref(batch)
-        try:
-            method(*[batch] * ARGUMENTS[hook])
-        except Exception:
-            before.restore()
-            raise
-        del batch
-        if kept() is not None:
-            before.restore()
-            self.explain_missing_batch(f"keeps none of the changes that {hook} has made")
-
-    def explain_missing_batch(self, effect: str) -> None:
-        if effect not in self.explained:
-            self.explained.add(effect)
-            print_note(f"{self.name} {effect}, since the training left it no batch")
+            method(self.trainer, self.adapter.network, *unused)
 
     @contextlib.contextmanager
     def outlive_error(self, place: str) -> Iterator[None]:
@@ -122,9 +102,6 @@ class Saver:
             yield
         except OSError:  # such as a full disk, which no missed hook explains
             raise
-        except Unavailable:
-            self.lacks_files |= place == SAVING
-            self.explain_missing_batch(f"has stopped {place}")
         except Exception:
             traceback.print_exc()
             self.lacks_files |= place == SAVING

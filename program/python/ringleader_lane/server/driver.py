@@ -196,11 +196,15 @@ class Driver:
         functions.is_script = True
         adapter = self.derive_job(functions, call.parts, call.wants_gpu)
         usual = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the command stores a checkpoint
+        is_lightning = call.trainer is not call.parts[0]
+        if is_lightning:
+            from ..scripts.lightning import finish_fit, prepare_savers
+
+            savers = prepare_savers(adapter, call.trainer)  # type: ignore[arg-type]
         if not (line := self.requests.readline()):
             self.leave()
         signal.signal(signal.SIGINT, usual)
         result = Result(**json.loads(line), read_state=self.read_state)
-        is_lightning = call.trainer is not call.parts[0]
         Folder.path = str(
             call.trainer.default_root_dir if is_lightning else call.trainer.args.output_dir
         )
@@ -210,9 +214,7 @@ class Driver:
                 from ..scripts.huggingface import finish_training
 
                 return finish_training(adapter, result, began)  # type: ignore[arg-type]
-            from ..scripts.lightning import finish_fit
-
-            self.failed_savers = finish_fit(adapter, call.trainer, result)  # type: ignore[arg-type]
+            self.failed_savers = finish_fit(adapter, call.trainer, savers, result)  # type: ignore[arg-type]
             return None
 
 

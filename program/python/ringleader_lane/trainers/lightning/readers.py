@@ -1,4 +1,4 @@
-"""Reads the source of on_train_batch_end, to find the outputs of a step that it cannot use."""
+"""Reads the source of a batch's hooks, to find the arguments and outputs that they cannot use."""
 
 from __future__ import annotations
 
@@ -28,14 +28,53 @@ def list_read_outputs(library: ModuleType, module: Any, callbacks: list[Any]) ->
     return names
 
 
-def inspect_hook(hook: Callable[..., Any], position: int) -> set[object] | None:
-    """Returns the keys by which a hook reads its parameter at a position. None: it may read any."""
+def may_use_batch(callback: object, base: type, hook: str) -> bool:
+    """Tells whether a callback's own code for a hook may use more than the trainer and the module.
+
+    Passing the other arguments on to super() is no use, since the parents are examined too.
+    """
+    if hook in vars(callback):
+        return True
+    for kind in type(callback).__mro__:
+        if kind in base.__mro__ or hook not in vars(kind):
+            continue
+        function = parse_function(vars(kind)[hook])
+        if function is None or not only_forwards_batch(function, hook):
+            return True
+    return False
+
+
+def only_forwards_batch(method: ast.FunctionDef, hook: str) -> bool:
+    positional = [*method.args.posonlyargs, *method.args.args]
+    of_batch = positional[3:]  # those after self, the trainer and the module
+    variadic = [method.args.vararg, method.args.kwarg]
+    names = {parameter.arg for parameter in (*of_batch, *variadic) if parameter}
+    forwarded: list[ast.AST] = []
+    for call in ast.walk(method):
+        if isinstance(call, ast.Call) and ast.unparse(call.func) == f"super().{hook}":
+            forwarded += [a.value if isinstance(a, ast.Starred) else a for a in call.args]
+            forwarded += [keyword.value for keyword in call.keywords]
+    variables = (node for node in ast.walk(method) if isinstance(node, ast.Name))
+    used = {v.id for v in variables if v not in forwarded and not isinstance(v.ctx, ast.Del)}
+    return used.isdisjoint(names | REFLECTION)
+
+
+def parse_function(hook: Callable[..., Any]) -> ast.FunctionDef | None:
+    """Returns the definition of the code that a call runs first. None: it has no such source."""
     try:
         code = getattr(hook, "__func__", hook).__code__
         function = ast.parse(textwrap.dedent(inspect.getsource(code))).body[0]
     except (AttributeError, OSError, SyntaxError, TypeError):
         return None
     if not isinstance(function, ast.FunctionDef) or function.name != code.co_name:
+        return None
+    return function
+
+
+def inspect_hook(hook: Callable[..., Any], position: int) -> set[object] | None:
+    """Returns the keys by which a hook reads its parameter at a position. None: it may read any."""
+    function = parse_function(hook)
+    if function is None:
         return None
     position += inspect.ismethod(hook)
     parameters = [*function.args.posonlyargs, *function.args.args]
