@@ -99,7 +99,7 @@ func TestRunModule(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), program, append(r.flags, "-m", "lab.train", r.out)...)
 	cmd.Dir = project
 	output, err := cmd.CombinedOutput()
-	notes := []string{"steps an optimizer before", "Exporter.on_train_batch_start is not called"}
+	notes := []string{"steps an optimizer before", "Averager saves without its hooks"}
 	if err != nil || !containsAll(string(output), notes) {
 		t.Fatalf("%v, expected success and the notes %q:\n%s", err, notes, output)
 	}

@@ -48,6 +48,7 @@ def define_classes(folder: Path, parameters: str, body: str) -> dict[str, type]:
     [
         (NAMED, "self.module = module", False),
         (NAMED, "del batch, index", False),
+        (NAMED, "super(Own, self).hook(trainer, module, batch, index)", False),
         (NAMED, f"self.step = trainer.global_step; {PASS_ON}", False),
         (NAMED, "super().hook(trainer, module, batch=batch, index=index)", False),
         ("self, *arguments, **options", "super().hook(*arguments, **options)", False),

@@ -3,7 +3,7 @@
 import dataclasses
 import pathlib
 import sys
-from typing import Any, ClassVar
+from typing import Any
 
 import lightning
 import torch
@@ -17,11 +17,6 @@ class Settings:
 
 
 class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
-    batches: ClassVar[list[torch.Tensor]] = []
-
-    def on_train_batch_start(self, trainer: object, module: Net, batch: Any, index: int) -> None:
-        self.batches.append(batch)
-
     def on_train_batch_end(self, trainer: lightning.Trainer, module: Net, *others: Any) -> None:
         self.verb = "exported"
         super().on_train_batch_end(trainer, module, *others)
@@ -34,18 +29,39 @@ class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
         super().on_train_epoch_end(trainer, module)
         (out / "result").write_text(f"{self.text} to {pathlib.Path(self.best_model_path).name}")
 
+    def on_train_end(self, trainer: lightning.Trainer, module: Net) -> None:
+        print((out / "log of the first step").read_text())  # a missing file is only a warning
+
     def _save_checkpoint(self, *arguments: Any) -> None:
         if (out / "break").exists():
             raise ValueError("this checkpoint cannot be written")
-        for batch in self.batches:
-            print("an example has the shape", batch.shape)
         super()._save_checkpoint(*arguments)
         self.text = f"{self.verb} {self.module.weight.item()}"
 
 
-class Tracer(Exporter):
+class Averager(lightning.pytorch.callbacks.ModelCheckpoint):
+    """Can save after all of its hooks or after none, but not after the first one alone."""
+
+    losses: list[float] | None = None
+
+    def on_train_epoch_start(self, trainer: lightning.Trainer, module: Net) -> None:
+        self.losses = []
+
+    def on_train_batch_end(self, trainer: object, module: Net, outputs: Any, *_: Any) -> None:
+        self.losses.append(float(outputs["loss"]))
+
     def _save_checkpoint(self, *arguments: Any) -> None:
-        print("an example has the shape", self.batches[0].shape)
+        if self.losses is not None:
+            print("the mean loss is", sum(self.losses) / len(self.losses))
+        super()._save_checkpoint(*arguments)
+
+
+class Tracer(lightning.pytorch.callbacks.ModelCheckpoint):
+    def on_train_batch_start(self, trainer: object, module: Net, batch: Any, index: int) -> None:
+        self.batch = batch
+
+    def _save_checkpoint(self, *arguments: Any) -> None:
+        print("an example has the shape", self.batch.shape)
 
 
 assert __name__ == "__main__"
@@ -53,7 +69,7 @@ assert dataclasses.fields(Settings)[0].type is int
 out = pathlib.Path(sys.argv[1])
 lightning.seed_everything(1)
 torch.optim.SGD([torch.rand(1)]).step()
-savers = [Exporter(out, "saved")]
+savers = [Exporter(out, "saved"), Averager(out / "averaged")]
 if (out / "break").exists():
     savers.append(Tracer(out / "traced"))
 trainer = lightning.Trainer(

@@ -33,6 +33,11 @@ END = "on_train_end", "on_fit_end"
 SAVING = "while it saves"  # the place of an error that is in no hook
 # The number of arguments that describe a batch. They follow the trainer and the module.
 ARGUMENTS = {"on_train_batch_start": 2, "on_train_batch_end": 3}
+# These need a forward or a backward pass, and none follows the training.
+WITHIN_PASSES = {
+    *("on_before_zero_grad", "on_before_backward", "on_after_backward"),
+    *("on_before_optimizer_step", "on_validation_batch_start", "on_validation_batch_end"),
+}
 
 
 class Saver:
@@ -48,15 +53,17 @@ class Saver:
         is_waived = adapter.unsupported.is_waived
         hooks = (n for n in list_overridden(callback, self.base) if n.startswith("on_"))
         self.hooks = set() if is_waived(self.name) else {n for n in hooks if not is_waived(n)}
-        # The batches are gone, and the saving would take a stand-in for a real one.
+        # Hooks rely on each other's work, so none is called if one of them needs a batch.
         batch_hooks = self.hooks & ARGUMENTS.keys()
-        self.skipped = {hook for hook in batch_hooks if may_use_batch(callback, self.base, hook)}
+        self.needing_batch = {h for h in batch_hooks if may_use_batch(callback, self.base, h)}
+        self.needing_batch |= self.hooks & WITHIN_PASSES
 
     def begin(self) -> None:
-        for hook in sorted(self.skipped):
+        if self.needing_batch:
+            names = " and ".join(sorted(self.needing_batch))
             print_note(
-                f"{self.name}.{hook} is not called, because it may use a batch or its index, "
-                "and the hooks of a ModelCheckpoint run only after the training"
+                f"{self.name} saves without its hooks, because they would run after the training, "
+                f"and {names} may need a batch or its index"
             )
         for hook in BEGINNING:
             self.call_hook(hook)
@@ -88,7 +95,7 @@ class Saver:
 
     def call_hook(self, hook: str, inherited: Callable[[], None] = lambda: None) -> None:
         """inherited takes the place of Lightning's own hook, which would decide about saving."""
-        if hook not in self.hooks or hook in self.skipped:
+        if hook not in self.hooks or self.needing_batch:
             return
         stand_in = {hook: lambda *_, **__: inherited()}
         method = getattr(self.callback, hook)
@@ -100,9 +107,11 @@ class Saver:
     def outlive_error(self, place: str) -> Iterator[None]:
         try:
             yield
-        except OSError:  # such as a full disk, which no missed hook explains
-            raise
-        except Exception:
+        except Exception as error:
+            # A missed step can explain whether a file exists, but not that a disk is full.
+            is_about_existence = isinstance(error, (FileNotFoundError, FileExistsError))
+            if isinstance(error, OSError) and not is_about_existence:
+                raise
             traceback.print_exc()
             self.lacks_files |= place == SAVING
             print_note(

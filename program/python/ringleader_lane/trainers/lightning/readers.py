@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import inspect
+import re
 import textwrap
 from collections.abc import Callable, Iterator
 from types import ModuleType
@@ -49,9 +50,10 @@ def only_forwards_batch(method: ast.FunctionDef, hook: str) -> bool:
     of_batch = positional[3:]  # those after self, the trainer and the module
     variadic = [method.args.vararg, method.args.kwarg]
     names = {parameter.arg for parameter in (*of_batch, *variadic) if parameter}
+    of_parent = rf"super\((\w+, \w+)?\)\.{hook}"
     forwarded: list[ast.AST] = []
     for call in ast.walk(method):
-        if isinstance(call, ast.Call) and ast.unparse(call.func) == f"super().{hook}":
+        if isinstance(call, ast.Call) and re.fullmatch(of_parent, ast.unparse(call.func)):
             forwarded += [a.value if isinstance(a, ast.Starred) else a for a in call.args]
             forwarded += [keyword.value for keyword in call.keywords]
     variables = (node for node in ast.walk(method) if isinstance(node, ast.Name))
