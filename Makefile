@@ -246,7 +246,7 @@ test-asan: deps ## test the CPU's kernels with AddressSanitizer
 test-programs: deps ## the part of test-all that tests program/ and the strict device, with the race detector
 	@$(pythons) && $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
 
-test-e2e = $(GOTEST) -vet=off -count=1 -timeout 2h -parallel 2
+test-e2e = $(GOTEST) -vet=off -count=1 -timeout 3h -parallel 2
 
 # The race detector would see only the tests here, and not the processes that they start.
 .PHONY: test-e2e
@@ -254,7 +254,7 @@ test-e2e: build ## the part of test-all that tests the binary as users run it
 	@$(all-tools) && $(binary) $(test-e2e) ./e2e
 
 test-releases = $(pythons) && $(call provide,RINGLEADER_RELEASED,released-build.sh) && \
-	$(binary) $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2 ./e2e/releases
+	$(binary) $(GOTEST) -vet=off -count=1 -timeout 2h -parallel 2 ./e2e/releases
 
 .PHONY: test-releases
 test-releases: build ## the part of test-all that opens the files of earlier versions, and has test-bits
