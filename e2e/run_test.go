@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"flag"
 	"fmt"
+	"io/fs"
 	"math"
 	"os"
 	"os/exec"
@@ -99,21 +100,25 @@ func TestRunModule(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), program, append(r.flags, "-m", "lab.train", r.out)...)
 	cmd.Dir = project
 	output, err := cmd.CombinedOutput()
-	notes := []string{"steps an optimizer before", "Averager saves without its hooks"}
+	notes := []string{"steps an optimizer before", "Averager reads self.average when it saves"}
 	if err != nil || !containsAll(string(output), notes) {
 		t.Fatalf("%v, expected success and the notes %q:\n%s", err, notes, output)
 	}
 	r.checkResult(t, "exported 2.0 to saved.ckpt")
+	others, err := fs.Glob(os.DirFS(filepath.Join(r.out, "others")), "*")
+	noError(t, err)
+	if want := []string{"averaged.ckpt", "copied.ckpt"}; !slices.Equal(others, want) {
+		t.Errorf("the other callbacks have written %q, expected %q", others, want)
+	}
 
 	// A scheduler must not take a run without its files for a success.
 	noError(t, os.WriteFile(filepath.Join(r.out, "break"), nil, 0o644))
 	cmd = exec.CommandContext(t.Context(), program, cmd.Args[1:]...)
 	cmd.Dir = project
 	output, err = cmd.CombinedOutput()
-	hasEnded := strings.Contains(string(output), "the script has reached its end")
-	namesBoth := strings.Contains(string(output), "Exporter and Tracer could not save")
-	if exitCode(err) != exitcode.Failed || !hasEnded || !namesBoth {
-		t.Errorf("%v, expected a failure after the script's end:\n%s", err, output)
+	namesCause := strings.Contains(string(output), "this checkpoint cannot be written")
+	if exitCode(err) != exitcode.Input || !namesCause {
+		t.Errorf("%v, expected the callback's error:\n%s", err, output)
 	}
 }
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from typing import TYPE_CHECKING, Any, cast
 
 import torch
@@ -19,20 +18,20 @@ if TYPE_CHECKING:
     from lightning.pytorch.callbacks import ModelCheckpoint
 
 
-def prepare_savers(adapter: LightningAdapter, trainer: pl.Trainer) -> list[Saver]:
+def prepare_savers(adapter: LightningAdapter) -> list[Saver]:
     """Must precede the training, during which the user may edit the files that it reads."""
     kind = adapter.library.callbacks.ModelCheckpoint
     uncalled = [c for c in adapter.given_callbacks if c not in adapter.trainer.callbacks]
-    return [Saver(adapter, trainer, c) for c in uncalled if isinstance(c, kind)]
+    savers = [Saver(c, kind) for c in uncalled if isinstance(c, kind)]
+    for saver in savers:
+        saver.warn()
+    return savers
 
 
 def finish_fit(
     adapter: LightningAdapter, trainer: Any, savers: list[Saver], result: Result
-) -> list[str]:
-    """Returns the names of the callbacks that have failed to save.
-
-    trainer is the script's. The adapter has one of its own, which has called the hooks.
-    """
+) -> None:
+    """trainer is the script's. The adapter has one of its own, which has called the hooks."""
     own, module = adapter.trainer, adapter.network
     called = own.callbacks
     attach_module(adapter, trainer)
@@ -42,38 +41,23 @@ def finish_fit(
         if isinstance(callback, kind) or "SaveConfigCallback" in name_library_classes(callback):
             callback.setup(trainer, module, stage="fit")
     for saver in savers:
-        saver.begin()
+        saver.supply(trainer, module)
     for step in sorted({*result.best, result.last}):
         load_progress(adapter, trainer, result, step)
         if not trainer.fast_dev_run:
             for saver in savers:
-                saver.pass_step(functools.partial(save_step, saver, result, step))
-                undo_hooks(saver, result, step)
+                save_checkpoints(adapter, trainer, saver.callback, result)
     progress = trainer.fit_loop.epoch_progress
     for counts in progress.total, progress.current:
         counts.processed = counts.completed = counts.ready
     feed_loggers(adapter, trainer)
     # The job has called the hooks of the end, but with other folders and loggers.
     call_end_hooks(adapter, trainer, called)
-    for saver in savers:
-        saver.end()
     load_state(adapter, result, result.last)
     with replace_attributes(trainer, callbacks=called):
         private.call_teardown(adapter.library, trainer)
     trainer.state.status = adapter.find("trainer.states", "TrainerStatus").FINISHED
     trainer.state.stage = None
-    return [saver.name for saver in savers if saver.lacks_files]
-
-
-def undo_hooks(saver: Saver, result: Result, step: int) -> None:
-    """A saver's hooks have missed the training, so no file may get the weights that they write."""
-    if saver.hooks:
-        load_progress(saver.adapter, saver.trainer, result, step)
-
-
-def save_step(saver: Saver, result: Result, step: int) -> None:
-    undo_hooks(saver, result, step)
-    save_checkpoints(saver.adapter, saver.trainer, saver.callback, result)
 
 
 def save_checkpoints(

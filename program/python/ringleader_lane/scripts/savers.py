@@ -1,120 +1,101 @@
-"""Calls the hooks that a user's subclass of ModelCheckpoint has missed during the job.
+"""Lets a user's subclass of ModelCheckpoint save, although the job has not called its hooks.
 
-Its methods for saving often need what those hooks have prepared. The training is over, so no error
-in them may end the script. But if the saving itself fails, the script does not count as a success.
+Calling the hooks after the training would give wrong results: one that averages the weights, for
+example, would see only the steps that are saved. But a hook often just remembers the trainer or
+the module for the methods that save. Those two never change, so they can be supplied afterwards.
 """
 
 from __future__ import annotations
 
-import contextlib
-import functools
-import traceback
-from collections.abc import Callable, Iterator
+import ast
+import inspect
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from ..core.patching import replace_attributes
-from ..trainers.lightning import private
-from ..trainers.lightning.adapter import LightningAdapter
-from ..trainers.lightning.readers import may_use_batch
+from ..trainers.lightning.readers import parse_function
 from ..trainers.unsupported import list_overridden
 from .loading import print_note
 
 if TYPE_CHECKING:
-    import lightning.pytorch as pl
     from lightning.pytorch.callbacks import ModelCheckpoint
 
-BEGINNING = "on_fit_start", "on_train_start"
-TRAINING = "on_train_epoch_start", "on_train_batch_start", "on_train_batch_end"
-VALIDATION = (
-    *("on_validation_start", "on_validation_epoch_start"),
-    *("on_validation_epoch_end", "on_validation_end"),
+# The names of the hooks that fit may call before a checkpoint begin with one of these.
+EARLIER_HOOKS = (
+    *("on_fit_start", "on_sanity_", "on_train_start", "on_train_epoch_", "on_train_batch_"),
+    *("on_validation_", "on_before_", "on_after_"),
 )
-END = "on_train_end", "on_fit_end"
-SAVING = "while it saves"  # the place of an error that is in no hook
-# The number of arguments that describe a batch. They follow the trainer and the module.
-ARGUMENTS = {"on_train_batch_start": 2, "on_train_batch_end": 3}
-# These need a forward or a backward pass, and none follows the training.
-WITHIN_PASSES = {
-    *("on_before_zero_grad", "on_before_backward", "on_after_backward"),
-    *("on_before_optimizer_step", "on_validation_batch_start", "on_validation_batch_end"),
-}
 
 
 class Saver:
-    def __init__(
-        self, adapter: LightningAdapter, trainer: pl.Trainer, callback: ModelCheckpoint
-    ) -> None:
-        self.adapter = adapter
-        self.trainer = trainer
+    """Reads the source of a callback, which the user may edit once the training has begun."""
+
+    def __init__(self, callback: ModelCheckpoint, base: type) -> None:
         self.callback = callback
-        self.base = adapter.library.callbacks.ModelCheckpoint
-        self.name = type(callback).__name__
-        self.lacks_files = False  # the saving has failed
-        is_waived = adapter.unsupported.is_waived
-        hooks = (n for n in list_overridden(callback, self.base) if n.startswith("on_"))
-        self.hooks = set() if is_waived(self.name) else {n for n in hooks if not is_waived(n)}
-        # Hooks rely on each other's work, so none is called if one of them needs a batch.
-        batch_hooks = self.hooks & ARGUMENTS.keys()
-        self.needing_batch = {h for h in batch_hooks if may_use_batch(callback, self.base, h)}
-        self.needing_batch |= self.hooks & WITHIN_PASSES
+        self.references: dict[str, str] = {}  # "trainer" or "module", by attribute
+        self.lacking: set[str] = set()  # the attributes that only the hooks could set
+        for name in list_overridden(callback, base):
+            if name.startswith(EARLIER_HOOKS):
+                for hook in parse_definitions(callback, base, name):
+                    self.read_hook(hook)
+        if self.lacking:
+            # The callback may take a reference as the sign that its other attributes are set.
+            self.lacking.update(self.references)
+            self.references.clear()
+        self.needed: set[str] = set()  # the lacking attributes that the other methods read
+        for name in list_overridden(callback, base):
+            if not name.startswith("on_"):
+                for method in parse_definitions(callback, base, name):
+                    read = {node.attr for node in list_attributes(method, ast.Load)}
+                    self.needed |= read & self.lacking
 
-    def begin(self) -> None:
-        if self.needing_batch:
-            names = " and ".join(sorted(self.needing_batch))
-            print_note(
-                f"{self.name} saves without its hooks, because they would run after the training, "
-                f"and {names} may need a batch or its index"
-            )
-        for hook in BEGINNING:
-            self.call_hook(hook)
-
-    def end(self) -> None:
-        for hook in END:
-            self.call_hook(hook)
-
-    def pass_step(self, save: Callable[[], None]) -> None:
-        """Calls the hooks of the loaded step, and save where Lightning would save."""
-        if not self.hooks:
-            save()
-            return
-        validates = self.adapter.validates
-        is_late = not validates or private.saves_after_training(self.callback, self.trainer)
-        saving_hook = "on_train_epoch_end" if is_late else "on_validation_end"
-
-        @functools.cache
-        def save_once() -> None:
-            with self.outlive_error(SAVING):
-                save()
-
-        for hook in *TRAINING, *(VALIDATION if validates else ()), "on_train_epoch_end":
-            if hook == saving_hook:
-                self.call_hook(hook, save_once)
-                save_once()
+    def read_hook(self, hook: ast.FunctionDef) -> None:
+        parameters = [parameter.arg for parameter in (*hook.args.posonlyargs, *hook.args.args)]
+        roles = dict(zip(parameters[1:], ("trainer", "module"), strict=False))
+        assigned: dict[ast.AST, ast.AST | None] = {}  # the value of each target
+        for node in ast.walk(hook):
+            if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+                roles.pop(node.id, None)
+            elif isinstance(node, ast.Assign):
+                assigned.update(dict.fromkeys(node.targets, node.value))
+            elif isinstance(node, ast.AnnAssign):
+                assigned[node.target] = node.value
+        for target in list_attributes(hook, ast.Store):
+            value = assigned.get(target)
+            if isinstance(value, ast.Name) and value.id in roles:
+                self.references[target.attr] = roles[value.id]
             else:
-                self.call_hook(hook)
+                self.lacking.add(target.attr)
 
-    def call_hook(self, hook: str, inherited: Callable[[], None] = lambda: None) -> None:
-        """inherited takes the place of Lightning's own hook, which would decide about saving."""
-        if hook not in self.hooks or self.needing_batch:
+    def warn(self) -> None:
+        if not self.needed:
             return
-        stand_in = {hook: lambda *_, **__: inherited()}
-        method = getattr(self.callback, hook)
-        unused = [None] * ARGUMENTS.get(hook, 0)
-        with replace_attributes(self.base, **stand_in), self.outlive_error(f"in {hook}"):
-            method(self.trainer, self.adapter.network, *unused)
+        names = " and ".join(f"self.{name}" for name in sorted(self.needed))
+        print_note(
+            f"{type(self.callback).__name__} reads {names} when it saves, but the job does not "
+            "call the hooks that would set that, so the saving may fail after the training; set "
+            "such attributes in setup, or read them from the trainer"
+        )
 
-    @contextlib.contextmanager
-    def outlive_error(self, place: str) -> Iterator[None]:
-        try:
-            yield
-        except Exception as error:
-            # A missed step can explain whether a file exists, but not that a disk is full.
-            is_about_existence = isinstance(error, (FileNotFoundError, FileExistsError))
-            if isinstance(error, OSError) and not is_about_existence:
-                raise
-            traceback.print_exc()
-            self.lacks_files |= place == SAVING
-            print_note(
-                f"{self.name} has failed {place}, so its files may be missing; its hooks run only "
-                "after the training, and only for the steps that are saved"
-            )
+    def supply(self, trainer: object, module: object) -> None:
+        for name, role in self.references.items():
+            setattr(self.callback, name, trainer if role == "trainer" else module)
+
+
+def parse_definitions(callback: object, base: type, name: str) -> Iterator[ast.FunctionDef]:
+    """Yields the source of a method in each of the user's classes, without its decorators' code."""
+    for kind in type(callback).__mro__:
+        if kind in base.__mro__ or name not in vars(kind):
+            continue
+        function = parse_function(inspect.unwrap(vars(kind)[name]))
+        if function is not None:
+            yield function
+
+
+def list_attributes(method: ast.FunctionDef, use: type) -> Iterator[ast.Attribute]:
+    """Yields each self.NAME that a method reads (ast.Load) or assigns (ast.Store)."""
+    first = [parameter.arg for parameter in (*method.args.posonlyargs, *method.args.args)][:1]
+    for node in ast.walk(method):
+        if not isinstance(node, ast.Attribute) or not isinstance(node.ctx, use):
+            continue
+        if isinstance(node.value, ast.Name) and node.value.id in first:
+            yield node

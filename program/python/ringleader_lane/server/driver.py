@@ -69,7 +69,6 @@ class Driver:
         self.interception = Interception(self.train, self.request["nproc"], may_use_gpu=True)
         self.has_trained = False
         self.has_stepped = False  # the script has stepped an optimizer before its call
-        self.failed_savers: list[str] = []  # see finish_fit
         self.loaded = -1  # the step of the state in its file
         self.modes = contextlib.ExitStack()  # of the code after the call
 
@@ -134,9 +133,6 @@ class Driver:
                     self.leave(refusal)
             if not is_success:
                 raise
-        if self.failed_savers:
-            names = " and ".join(self.failed_savers)
-            sys.exit(f"ringleader: {names} could not save; the job's own checkpoints are complete")
         if not self.has_trained:
             self.leave(Refused(OWN_LOOP if self.has_stepped else NO_CALL))
 
@@ -200,7 +196,7 @@ class Driver:
         if is_lightning:
             from ..scripts.lightning import finish_fit, prepare_savers
 
-            savers = prepare_savers(adapter, call.trainer)  # type: ignore[arg-type]
+            savers = prepare_savers(adapter)  # type: ignore[arg-type]
         if not (line := self.requests.readline()):
             self.leave()
         signal.signal(signal.SIGINT, usual)
@@ -214,8 +210,7 @@ class Driver:
                 from ..scripts.huggingface import finish_training
 
                 return finish_training(adapter, result, began)  # type: ignore[arg-type]
-            self.failed_savers = finish_fit(adapter, call.trainer, savers, result)  # type: ignore[arg-type]
-            return None
+            return finish_fit(adapter, call.trainer, savers, result)  # type: ignore[arg-type]
 
 
 def list_gpus(parts: list[Any]) -> list[int]:

@@ -1,10 +1,9 @@
-"""Reads the source of a batch's hooks, to find the arguments and outputs that they cannot use."""
+"""Reads the source of on_train_batch_end, to find the outputs of a step that it cannot use."""
 
 from __future__ import annotations
 
 import ast
 import inspect
-import re
 import textwrap
 from collections.abc import Callable, Iterator
 from types import ModuleType
@@ -27,38 +26,6 @@ def list_read_outputs(library: ModuleType, module: Any, callbacks: list[Any]) ->
                 return None
             names |= keys
     return names
-
-
-def may_use_batch(callback: object, base: type, hook: str) -> bool:
-    """Tells whether a callback's own code for a hook may use more than the trainer and the module.
-
-    Passing the other arguments on to super() is no use, since the parents are examined too.
-    """
-    if hook in vars(callback):
-        return True
-    for kind in type(callback).__mro__:
-        if kind in base.__mro__ or hook not in vars(kind):
-            continue
-        function = parse_function(vars(kind)[hook])
-        if function is None or not only_forwards_batch(function, hook):
-            return True
-    return False
-
-
-def only_forwards_batch(method: ast.FunctionDef, hook: str) -> bool:
-    positional = [*method.args.posonlyargs, *method.args.args]
-    of_batch = positional[3:]  # those after self, the trainer and the module
-    variadic = [method.args.vararg, method.args.kwarg]
-    names = {parameter.arg for parameter in (*of_batch, *variadic) if parameter}
-    of_parent = rf"super\((\w+, \w+)?\)\.{hook}"
-    forwarded: list[ast.AST] = []
-    for call in ast.walk(method):
-        if isinstance(call, ast.Call) and re.fullmatch(of_parent, ast.unparse(call.func)):
-            forwarded += [a.value if isinstance(a, ast.Starred) else a for a in call.args]
-            forwarded += [keyword.value for keyword in call.keywords]
-    variables = (node for node in ast.walk(method) if isinstance(node, ast.Name))
-    used = {v.id for v in variables if v not in forwarded and not isinstance(v.ctx, ast.Del)}
-    return used.isdisjoint(names | REFLECTION)
 
 
 def parse_function(hook: Callable[..., Any]) -> ast.FunctionDef | None:
