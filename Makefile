@@ -224,11 +224,14 @@ test-race: deps ## the part of test-all that has all other packages, with the ra
 	@$(all-tools) && $(GOTEST) $(RACE) -count=1 -timeout 40m $$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES))")
 
 # These tests are the slowest with the race detector. test runs them without it, and test-race with it.
-SLOW_WITH_RACE := ^TestNoCoordinatorDecidesExpiryAlone$$|^TestStops$$|^TestFlips$$|^TestDisasters$$|^TestSurvivingGangReportsItsBest$$
+SLOW_WITH_RACE := TestNoCoordinatorDecidesExpiryAlone|TestDamageSweep|TestPowerCuts|TestSumInLevels
+SLOW_WITH_RACE := $(SLOW_WITH_RACE)|TestStops|TestFlips|TestDisasters|TestSurvivingGangReportsItsBest
+SLOW_WITH_RACE := $(SLOW_WITH_RACE)|TestCheckpointsByTime|TestMistakenRestore|TestWorkerOfAForgottenJob
+SLOW_WITH_RACE := $(SLOW_WITH_RACE)|TestForgottenJobLeavesAForeignStoreAlone
 
 .PHONY: test-race-core
 test-race-core: deps ## run the quick tests of the coordinator, the worker and the ring with the race detector
-	$(GOTEST) $(RACE) -short -skip='$(SLOW_WITH_RACE)' -count=1 -timeout 30m ./coordinator ./coordinator/client ./worker/... ./allreduce/... ./e2e/fates
+	$(GOTEST) $(RACE) -short -skip='^($(SLOW_WITH_RACE))$$' -count=1 -timeout 30m ./coordinator ./coordinator/client ./worker/... ./allreduce/... ./e2e/fates
 
 .PHONY: test-promises
 test-promises: build ## run the slow tests that .ci/promises lists: one or more for each promise of the project
@@ -395,13 +398,15 @@ test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cu
 # The parts of test-cuda, after `make cuda emulation`.
 .PHONY: test-cuda-kernels test-cuda-clusters test-gpu-check
 ON_GPU := Golden|Ranker|Placements|Narrow|Resident|TestGPU
+# test-cuda-kernels runs for each change, so it leaves these tests to test-cuda-clusters.
+SLOW_KERNELS := TestPublishedStep|TestTuringConformance
 test-cuda-kernels:
-	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -skip TestPublishedStep ./device/cuda/... && $(test-cuda) -run '$(ON_GPU)' ./model
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -skip '$(SLOW_KERNELS)' ./device/cuda/... && $(test-cuda) -run '$(ON_GPU)' ./model
 
 test-cuda-clusters:
 	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_MINIO,minio.sh) && \
 		$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e ./e2e/releases
-	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run TestPublishedStep ./device/cuda && $(test-cuda) -run '$(ON_GPU)' ./worker/engine
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run '$(SLOW_KERNELS)' ./device/cuda && $(test-cuda) -run '$(ON_GPU)' ./worker/engine
 
 test-gpu-check: gpu-check
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
