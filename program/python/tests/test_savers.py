@@ -9,7 +9,7 @@ import pytest
 pytest.importorskip("torch")
 savers = pytest.importorskip("ringleader_lane.scripts.savers")
 
-CLASSES = """
+CLASSES = '''
 import functools
 
 def decorate(method):
@@ -19,6 +19,7 @@ def decorate(method):
     return call
 
 class Base:
+    def setup(self, trainer, module): ...
     def on_train_start(self, trainer, module):
         self.started = True
     def on_validation_end(self, trainer, module): ...
@@ -26,73 +27,102 @@ class Base:
     def save(self): ...
 
 class Own(Base):
-    {decorator}
     def on_validation_end(self, trainer, net):
+        """A docstring."""
         {body}
-        raise AssertionError("the hook was called")
+        super().on_validation_end(trainer, module=net)
     def on_test_start(self, trainer, net):
-        self.tested = net
+        self.tested = net.training
     def save(self):
         print(self.kept)
 
 class Child(Own):
     def on_validation_end(self, *arguments):
-        super().on_validation_end(*arguments)
-"""
+        return super().on_validation_end(*arguments)
+
+class Replacing(Own):
+    def on_validation_end(self, *arguments):
+        pass
+
+class Busy(Own):
+    def on_train_start(self, trainer, net):
+        self.average[0] = net.weight
+
+class Decorated(Own):
+    @decorate
+    def on_train_start(self, trainer, net):
+        pass
+
+class Unreadable(Own):
+    on_train_start = functools.partialmethod(print)
+
+class Prepared(Own):
+    def setup(self, trainer, net):
+        self.kept = net
+'''
 
 
-def read_callback(folder: Path, body: str, kind: str = "Own", decorator: str = "") -> Any:
+def read_callback(folder: Path, body: str, kind: str = "Own") -> Any:
     file = folder / "callbacks.py"
-    file.write_text(CLASSES.format(body=body, decorator=decorator))
+    file.write_text(CLASSES.format(body=body))
     classes = runpy.run_path(str(file))
     return savers.Saver(classes[kind](), classes["Base"])
 
 
-@pytest.mark.parametrize("decorator", ["", "@decorate"])
 @pytest.mark.parametrize("kind", ["Own", "Child"])
 @pytest.mark.parametrize(
     ("body", "supplied"),
     [
-        ("print(net)", {}),
-        ("net.kept = trainer", {}),
+        ("pass", {}),
         ("self.kept = net", {"kept": "module"}),
         ("self.kept: object = trainer", {"kept": "trainer"}),
         ("self.kept = net; self.other = trainer", {"kept": "module", "other": "trainer"}),
     ],
 )
 def test_references_are_supplied(
-    tmp_path: Path, body: str, supplied: dict[str, str], kind: str, decorator: str
+    tmp_path: Path, body: str, supplied: dict[str, str], kind: str
 ) -> None:
-    saver = read_callback(tmp_path, body, kind, decorator)
+    saver = read_callback(tmp_path, body, kind)
     saver.supply("trainer", "module")
     assert vars(saver.callback) == supplied
 
 
 @pytest.mark.parametrize(
-    "body",
+    ("kind", "body"),
     [
-        "self.kept = net.state_dict()",
-        "self.kept = trainer.current_epoch",
-        "self.kept += 1",
-        "net = net.encoder; self.kept = net",
-        "self.kept = net; self.count = 1",
+        ("Own", "self.kept = net.state_dict()"),
+        ("Own", "self.kept += 1"),
+        ("Own", "net = net.encoder; self.kept = net"),
+        ("Own", "if self.exports: self.kept = net"),
+        ("Own", "self.kept = net; self.count = 1"),
+        ("Own", "self.kept = net; self.make_folder()"),
+        ("Own", "self.kept = net; self.__hidden = net"),
+        ("Own", "self.kept = net; super().on_train_start(trainer, net)"),
+        ("Own", "self.kept = net; super().on_validation_end(trainer, net.cpu())"),
+        ("Replacing", "self.kept = net"),
+        ("Busy", "self.kept = net"),
+        ("Decorated", "self.kept = net"),
+        ("Unreadable", "self.kept = net"),
     ],
 )
-def test_other_values_cause_a_warning(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], body: str
+def test_hooks_that_do_more_cause_a_warning(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], kind: str, body: str
 ) -> None:
-    saver = read_callback(tmp_path, body)
+    saver = read_callback(tmp_path, body, kind)
     saver.warn()
     saver.supply("trainer", "module")
     assert vars(saver.callback) == {}
-    assert "Own reads self.kept when it saves" in capsys.readouterr().err
+    assert f"{kind} reads self.kept when it saves" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("body", ["self.count += 1", "self.kept = net"])
+@pytest.mark.parametrize(
+    ("kind", "body"),
+    [("Own", "self.count += 1"), ("Own", "self.kept = net"), ("Prepared", "self.kept = net.cpu()")],
+)
 def test_no_warning_if_the_saving_lacks_nothing(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], body: str
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], kind: str, body: str
 ) -> None:
-    read_callback(tmp_path, body).warn()
+    read_callback(tmp_path, body, kind).warn()
     assert capsys.readouterr().err == ""
 
 

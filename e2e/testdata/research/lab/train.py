@@ -17,9 +17,6 @@ class Settings:
 
 
 class Exporter(lightning.pytorch.callbacks.ModelCheckpoint):
-    def on_train_start(self, trainer: lightning.Trainer, module: Net) -> None:
-        module.weight.data.fill_(100)  # the job has not called the hook, so no file may show this
-
     def on_train_epoch_end(self, trainer: lightning.Trainer, module: Net) -> None:
         self.module = module
         super().on_train_epoch_end(trainer, module)
@@ -51,6 +48,9 @@ class Averager(lightning.pytorch.callbacks.ModelCheckpoint):
 
 class Copier(lightning.pytorch.callbacks.ModelCheckpoint):
     """Has a copy of Lightning's hook, so it would save twice if the run called that too."""
+
+    def on_train_start(self, trainer: lightning.Trainer, module: Net) -> None:
+        module.weight.data.fill_(100)  # the job has not called the hook, so no file may show this
 
     def on_train_epoch_end(self, trainer: lightning.Trainer, module: Net) -> None:
         self._save_topk_checkpoint(trainer, self._monitor_candidates(trainer))

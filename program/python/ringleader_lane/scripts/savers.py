@@ -1,8 +1,10 @@
 """Lets a user's subclass of ModelCheckpoint save, although the job has not called its hooks.
 
 Calling the hooks after the training would give wrong results: one that averages the weights, for
-example, would see only the steps that are saved. But a hook often just remembers the trainer or
-the module for the methods that save. Those two never change, so they can be supplied afterwards.
+example, would see only the steps that are saved. But some hooks do nothing except remember the
+trainer or the module. If that holds for all of them, setting those attributes leaves the callback
+as fit would. In any other case nothing is set, because the saving may take such an attribute as
+the sign that the rest of the hooks' work is done.
 """
 
 from __future__ import annotations
@@ -31,45 +33,19 @@ class Saver:
 
     def __init__(self, callback: ModelCheckpoint, base: type) -> None:
         self.callback = callback
-        self.references: dict[str, str] = {}  # "trainer" or "module", by attribute
-        self.lacking: set[str] = set()  # the attributes that only the hooks could set
-        for name in list_overridden(callback, base):
-            if name.startswith(EARLIER_HOOKS):
-                for hook in parse_definitions(callback, base, name):
-                    self.read_hook(hook)
-        if self.lacking:
-            # The callback may take a reference as the sign that its other attributes are set.
-            self.lacking.update(self.references)
-            self.references.clear()
-        self.needed: set[str] = set()  # the lacking attributes that the other methods read
-        for name in list_overridden(callback, base):
-            if not name.startswith("on_"):
-                for method in parse_definitions(callback, base, name):
-                    read = {node.attr for node in list_attributes(method, ast.Load)}
-                    self.needed |= read & self.lacking
-
-    def read_hook(self, hook: ast.FunctionDef) -> None:
-        parameters = [parameter.arg for parameter in (*hook.args.posonlyargs, *hook.args.args)]
-        roles = dict(zip(parameters[1:], ("trainer", "module"), strict=False))
-        assigned: dict[ast.AST, ast.AST | None] = {}  # the value of each target
-        for node in ast.walk(hook):
-            if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
-                roles.pop(node.id, None)
-            elif isinstance(node, ast.Assign):
-                assigned.update(dict.fromkeys(node.targets, node.value))
-            elif isinstance(node, ast.AnnAssign):
-                assigned[node.target] = node.value
-        for target in list_attributes(hook, ast.Store):
-            value = assigned.get(target)
-            if isinstance(value, ast.Name) and value.id in roles:
-                self.references[target.attr] = roles[value.id]
-            else:
-                self.lacking.add(target.attr)
+        self.base = base
+        overridden = list(list_overridden(callback, base))
+        self.hooks = [name for name in overridden if name.startswith(EARLIER_HOOKS)]
+        self.references = self.find_references()  # "trainer" or "module", by attribute
+        methods = [name for name in overridden if not name.startswith("on_")]
+        unset = self.find_attributes(self.hooks, ast.Store) - self.references.keys()
+        unset -= self.find_attributes(["setup"], ast.Store)
+        self.lacking = unset & self.find_attributes(methods, ast.Load)
 
     def warn(self) -> None:
-        if not self.needed:
+        if not self.lacking:
             return
-        names = " and ".join(f"self.{name}" for name in sorted(self.needed))
+        names = " and ".join(f"self.{name}" for name in sorted(self.lacking))
         print_note(
             f"{type(self.callback).__name__} reads {names} when it saves, but the job does not "
             "call the hooks that would set that, so the saving may fail after the training; set "
@@ -80,22 +56,69 @@ class Saver:
         for name, role in self.references.items():
             setattr(self.callback, name, trainer if role == "trainer" else module)
 
+    def find_references(self) -> dict[str, str]:
+        """Returns what the hooks remember, or nothing if one of them may do anything else."""
+        references: dict[str, str] = {}
+        for name in self.hooks:
+            for hook in self.parse_definitions(name):
+                if hook is None or hook.decorator_list:
+                    return {}
+                for statement in hook.body:
+                    if reference := read_reference(statement, hook):
+                        references.update(reference)
+                    elif not (calls_parent(statement, hook) or has_no_effect(statement)):
+                        return {}
+                if not any(calls_parent(statement, hook) for statement in hook.body):
+                    break  # the parents' definitions never run
+        return references
 
-def parse_definitions(callback: object, base: type, name: str) -> Iterator[ast.FunctionDef]:
-    """Yields the source of a method in each of the user's classes, without its decorators' code."""
-    for kind in type(callback).__mro__:
-        if kind in base.__mro__ or name not in vars(kind):
-            continue
-        function = parse_function(inspect.unwrap(vars(kind)[name]))
-        if function is not None:
-            yield function
+    def find_attributes(self, methods: list[str], use: type) -> set[str]:
+        """Returns the attributes that some methods read (ast.Load) or assign (ast.Store)."""
+        found: set[str] = set()
+        for name in methods:
+            for method in filter(None, self.parse_definitions(name)):
+                for node in ast.walk(method):
+                    if not isinstance(node, ast.Attribute) or not isinstance(node.ctx, use):
+                        continue
+                    if ast.unparse(node.value) == "self":
+                        found.add(node.attr)
+        return found
+
+    def parse_definitions(self, name: str) -> Iterator[ast.FunctionDef | None]:
+        """Yields each of the user's definitions of a method, or None if it has no source."""
+        if name in vars(self.callback):
+            yield None
+        for kind in type(self.callback).__mro__:
+            if kind not in self.base.__mro__ and name in vars(kind):
+                yield parse_function(inspect.unwrap(vars(kind)[name]))
 
 
-def list_attributes(method: ast.FunctionDef, use: type) -> Iterator[ast.Attribute]:
-    """Yields each self.NAME that a method reads (ast.Load) or assigns (ast.Store)."""
-    first = [parameter.arg for parameter in (*method.args.posonlyargs, *method.args.args)][:1]
-    for node in ast.walk(method):
-        if not isinstance(node, ast.Attribute) or not isinstance(node.ctx, use):
-            continue
-        if isinstance(node.value, ast.Name) and node.value.id in first:
-            yield node
+def read_reference(statement: ast.stmt, hook: ast.FunctionDef) -> dict[str, str]:
+    """Returns {NAME: "trainer"} for self.NAME = trainer, likewise for the module, or nothing."""
+    parameters = [parameter.arg for parameter in (*hook.args.posonlyargs, *hook.args.args)]
+    roles = dict(zip(parameters[1:], ("trainer", "module"), strict=False))
+    match statement:
+        case ast.Assign([target], ast.Name(value)) | ast.AnnAssign(target, _, ast.Name(value)):
+            owner, _, name = ast.unparse(target).partition(".")
+            is_plain = name.isidentifier() and not name.startswith("__")  # Python renames __x
+            if owner == "self" and is_plain and value in roles:
+                return {name: roles[value]}
+    return {}
+
+
+def calls_parent(statement: ast.stmt, hook: ast.FunctionDef) -> bool:
+    """Tells whether a statement only passes the hook's arguments on to super()."""
+    call = statement.value if isinstance(statement, (ast.Expr, ast.Return)) else None
+    match call:
+        case ast.Call(ast.Attribute(ast.Call(ast.Name("super")), name), arguments, keywords):
+            values = [a.value if isinstance(a, ast.Starred) else a for a in arguments]
+            values += [keyword.value for keyword in keywords]
+            return name == hook.name and all(isinstance(value, ast.Name) for value in values)
+    return False
+
+
+def has_no_effect(statement: ast.stmt) -> bool:
+    """Tells whether a statement is pass, an ellipsis or a docstring."""
+    if isinstance(statement, ast.Expr):
+        return isinstance(statement.value, ast.Constant)
+    return isinstance(statement, ast.Pass)
