@@ -104,10 +104,14 @@ func TestRunModule(t *testing.T) {
 	if err != nil || !containsAll(string(output), notes) {
 		t.Fatalf("%v, expected success and the notes %q:\n%s", err, notes, output)
 	}
+	beforeTraining, _, hasTrained := strings.Cut(string(output), "generation 1: started")
+	if !hasTrained || !containsAll(beforeTraining, notes) {
+		t.Errorf("expected the notes before the training:\n%s", output)
+	}
 	r.checkResult(t, "exported 2.0 to saved.ckpt")
 	others, err := fs.Glob(os.DirFS(filepath.Join(r.out, "others")), "*")
 	noError(t, err)
-	if want := []string{"averaged.ckpt", "copied.ckpt"}; !slices.Equal(others, want) {
+	if want := []string{"averaged.ckpt", "copied.ckpt", "reported.ckpt"}; !slices.Equal(others, want) {
 		t.Errorf("the other callbacks have written %q, expected %q", others, want)
 	}
 

@@ -62,11 +62,11 @@ class Prepared(Own):
 '''
 
 
-def read_callback(folder: Path, body: str, kind: str = "Own") -> Any:
+def read_callback(folder: Path, body: str, kind: str = "Own", unused: str = "") -> Any:
     file = folder / "callbacks.py"
     file.write_text(CLASSES.format(body=body))
     classes = runpy.run_path(str(file))
-    return savers.Saver(classes[kind](), classes["Base"])
+    return savers.Saver(classes[kind](), classes["Base"], lambda hook: hook == unused)
 
 
 @pytest.mark.parametrize("kind", ["Own", "Child"])
@@ -123,6 +123,16 @@ def test_no_warning_if_the_saving_lacks_nothing(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], kind: str, body: str
 ) -> None:
     read_callback(tmp_path, body, kind).warn()
+    assert capsys.readouterr().err == ""
+
+
+def test_an_unused_hook_supplies_nothing_and_causes_no_warning(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    saver = read_callback(tmp_path, "self.kept = net", unused="on_validation_end")
+    saver.warn()
+    saver.supply("trainer", "module")
+    assert vars(saver.callback) == {}
     assert capsys.readouterr().err == ""
 
 

@@ -56,6 +56,20 @@ class Copier(lightning.pytorch.callbacks.ModelCheckpoint):
         self._save_topk_checkpoint(trainer, self._monitor_candidates(trainer))
 
 
+class Reporter(lightning.pytorch.callbacks.ModelCheckpoint):
+    """Writes a report only after a validation, and this script has none."""
+
+    module: Net | None = None
+
+    def on_validation_start(self, trainer: lightning.Trainer, module: Net) -> None:
+        self.module = module
+
+    def _save_checkpoint(self, trainer: lightning.Trainer, path: str) -> None:
+        super()._save_checkpoint(trainer, path)
+        if self.module is not None:
+            pathlib.Path(path).with_suffix(".report").touch()
+
+
 assert __name__ == "__main__"
 assert dataclasses.fields(Settings)[0].type is int
 out = pathlib.Path(sys.argv[1])
@@ -65,6 +79,7 @@ savers = [
     Exporter(out, "saved"),
     Averager(out / "others", "averaged"),
     Copier(out / "others", "copied", save_top_k=-1),
+    Reporter(out / "others", "reported"),
 ]
 trainer = lightning.Trainer(
     accelerator="cpu", max_epochs=Settings().epochs, logger=False, callbacks=savers

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import TYPE_CHECKING, Any, cast
 
 import torch
@@ -22,10 +23,21 @@ def prepare_savers(adapter: LightningAdapter) -> list[Saver]:
     """Must precede the training, during which the user may edit the files that it reads."""
     kind = adapter.library.callbacks.ModelCheckpoint
     uncalled = [c for c in adapter.given_callbacks if c not in adapter.trainer.callbacks]
-    savers = [Saver(c, kind) for c in uncalled if isinstance(c, kind)]
-    for saver in savers:
-        saver.warn()
+    savers = []
+    for callback in uncalled:
+        if isinstance(callback, kind):
+            saver = Saver(callback, kind, functools.partial(is_unused, adapter, callback))
+            saver.warn()
+            savers.append(saver)
     return savers
+
+
+def is_unused(adapter: LightningAdapter, callback: ModelCheckpoint, hook: str) -> bool:
+    """Tells whether the job waives a callback's hook, or fit would never reach it."""
+    is_waived = adapter.unsupported.is_waived
+    if is_waived(type(callback).__name__) or is_waived(hook):
+        return True
+    return hook.startswith(("on_validation_", "on_sanity_")) and not adapter.validates
 
 
 def finish_fit(

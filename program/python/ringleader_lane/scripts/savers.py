@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import ast
 import inspect
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from ..trainers.lightning.readers import parse_function
@@ -31,14 +31,20 @@ EARLIER_HOOKS = (
 class Saver:
     """Reads the source of a callback, which the user may edit once the training has begun."""
 
-    def __init__(self, callback: ModelCheckpoint, base: type) -> None:
+    def __init__(
+        self, callback: ModelCheckpoint, base: type, is_unused: Callable[[str], bool]
+    ) -> None:
+        """is_unused tells whether the job waives a hook, or fit would never reach it."""
         self.callback = callback
         self.base = base
         overridden = list(list_overridden(callback, base))
         self.hooks = [name for name in overridden if name.startswith(EARLIER_HOOKS)]
-        self.references = self.find_references()  # "trainer" or "module", by attribute
+        used = [name for name in self.hooks if not is_unused(name)]
+        self.references: dict[str, str] = {}  # "trainer" or "module", by attribute
+        if used == self.hooks:
+            self.references = self.find_references()
         methods = [name for name in overridden if not name.startswith("on_")]
-        unset = self.find_attributes(self.hooks, ast.Store) - self.references.keys()
+        unset = self.find_attributes(used, ast.Store) - self.references.keys()
         unset -= self.find_attributes(["setup"], ast.Store)
         self.lacking = unset & self.find_attributes(methods, ast.Load)
 
