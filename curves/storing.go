@@ -39,6 +39,7 @@ type Target struct {
 // Storing stores what a Recorder has recorded, in a goroutine of its own.
 type Storing struct {
 	recorder *Recorder
+	history  *history // guarded by recorder.mu
 	to       Target
 	before   <-chan struct{} // closed when the Storing before this one has ended
 	steps    int             // of this generation; guarded by recorder.mu
@@ -60,15 +61,16 @@ type Storing struct {
 func (r *Recorder) Store(to Target) *Storing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.storing = r.startStoring(to)
+	r.storing = r.startStoring(r.findHistory(), to, &r.last)
 	return r.storing
 }
 
-// startStoring returns a Storing that waits for the earlier ones. The caller holds mu.
-func (r *Recorder) startStoring(to Target) *Storing {
-	s := &Storing{recorder: r, to: to, nextFile: fileSteps}
+// startStoring returns a Storing that waits until the channel in last is closed, and puts its own
+// channel there. The caller holds mu.
+func (r *Recorder) startStoring(h *history, to Target, last *chan struct{}) *Storing {
+	s := &Storing{recorder: r, history: h, to: to, nextFile: fileSteps}
 	s.due, s.end, s.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
-	s.before, r.last = r.last, s.done
+	s.before, *last = *last, s.done
 	go s.run()
 	return s
 }
@@ -77,32 +79,50 @@ func (r *Recorder) startStoring(to Target) *Storing {
 // leaves them to the running Storing, and returns at once.
 func (r *Recorder) Flush(ctx context.Context, to Target) {
 	r.mu.Lock()
-	if r.storing != nil {
-		r.mu.Unlock()
-		return
-	}
-	s := r.startStoring(to)
+	s := r.startFlush(to)
 	r.mu.Unlock()
-	close(s.end)
-	select {
-	case <-s.done:
-	case <-ctx.Done():
-	}
+	s.finishFlush(ctx)
 }
 
 // StoreEvaluations records evaluations of a job, and stores them as Flush does. The worker may not
 // have begun that job, or may have moved on to another one, whose entries then stay as they are.
 func (r *Recorder) StoreEvaluations(ctx context.Context, job ringleader.JobID, evaluations []Entry, to Target) {
+	var s *Storing
 	r.mu.Lock()
-	owner := r
-	if r.job != job {
-		owner = &Recorder{job: job}
-	}
-	for _, e := range evaluations {
-		owner.addEvaluation(e)
+	if r.job == job {
+		for _, e := range evaluations {
+			r.addEvaluation(e)
+		}
+		s = r.startFlush(to)
+	} else {
+		other := &history{}
+		for _, e := range evaluations {
+			other.addEvaluation(e)
+		}
+		s = r.startStoring(other, to, &r.lastOther) // r.last may stay open for a whole generation
 	}
 	r.mu.Unlock()
-	owner.Flush(ctx, to)
+	s.finishFlush(ctx)
+}
+
+// startFlush returns a Storing for the current job, or nil if one is running. The caller holds mu.
+func (r *Recorder) startFlush(to Target) *Storing {
+	if r.storing != nil {
+		return nil
+	}
+	return r.startStoring(r.findHistory(), to, &r.last)
+}
+
+// finishFlush lets a Storing write its only file, and waits for that until ctx ends. s may be nil.
+func (s *Storing) finishFlush(ctx context.Context) {
+	if s == nil {
+		return
+	}
+	close(s.end)
+	select {
+	case <-s.done:
+	case <-ctx.Done():
+	}
 }
 
 // End stores the last steps in the background. It returns at once.
@@ -128,10 +148,12 @@ func (r *Recorder) StoreNow() {
 // targets bound the wait. All Storings have ended.
 func (r *Recorder) Wait() {
 	r.mu.Lock()
-	last := r.last
+	pending := []chan struct{}{r.last, r.lastOther}
 	r.mu.Unlock()
-	if last != nil {
-		<-last
+	for _, done := range pending {
+		if done != nil {
+			<-done
+		}
 	}
 }
 
@@ -184,7 +206,7 @@ func (s *Storing) run() {
 func (s *Storing) storeEntries() error {
 	ctx, cancel := context.WithTimeout(context.Background(), s.to.Limit)
 	defer cancel()
-	if steps, evaluations := s.recorder.entriesAfter(s.stored); len(steps)+len(evaluations) == 0 {
+	if steps, evaluations := s.entriesAfter(s.stored); len(steps)+len(evaluations) == 0 {
 		return nil
 	}
 	store, err := s.to.Open(ctx)
@@ -195,7 +217,7 @@ func (s *Storing) storeEntries() error {
 	if err := s.findNewest(ctx, store); err != nil {
 		return err
 	}
-	steps, evaluations := s.recorder.entriesAfter(s.stored)
+	steps, evaluations := s.entriesAfter(s.stored)
 	if len(steps)+len(evaluations) == 0 {
 		return nil
 	}
@@ -205,7 +227,11 @@ func (s *Storing) storeEntries() error {
 	if len(steps) > 0 {
 		first, last = steps[0].Step, steps[len(steps)-1].Step
 	}
-	file := encodeFile(s.to.Run, max(first, s.kept+1), now, append(steps, evaluations...))
+	entries := steps
+	for _, e := range evaluations {
+		entries = append(entries, *e)
+	}
+	file := encodeFile(s.to.Run, max(first, s.kept+1), now, entries)
 	number := max(now.Unix(), s.newest+1)
 	for {
 		err = checkpoints.WriteObject(ctx, store, fileName(number, s.to.Generation, last), file, true)
@@ -218,7 +244,7 @@ func (s *Storing) storeEntries() error {
 		return err
 	}
 	s.newest, s.stored = number, last
-	s.recorder.forgetEvaluations(len(evaluations))
+	s.forgetEvaluations(evaluations)
 	return nil
 }
 
@@ -250,7 +276,7 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 	if s.stored > 0 && newest != "" && !s.isOwnFile(ctx, store, newest) {
 		// The name says nothing about this run, so store every step that the worker remembers.
 		s.stored = s.to.Step
-		if steps, _ := s.recorder.entriesAfter(0); len(steps) > 0 {
+		if steps, _ := s.entriesAfter(0); len(steps) > 0 {
 			s.stored = steps[0].Step - 1
 		}
 	}

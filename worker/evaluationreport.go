@@ -78,15 +78,19 @@ func (ev *evaluator) recordScores(m *rpcpb.WriteManifest) {
 		return // it has no curves
 	}
 	metric := curves.Metric{Name: m.Metric.GetName(), Lowest: m.Metric.GetLowest(), Guessed: m.Metric.GetGuessed()}
+	var scores []curves.Entry
 	for _, c := range m.Scored {
 		step := ringleader.Step(c.Step)
 		if _, isRecorded := ev.gen.replica.scored.LoadOrStore(step, true); !isRecorded && !math.IsInf(c.GetScore(), 0) {
-			ev.gen.agent.curves.AddEvaluation(curves.Entry{Step: step, Time: time.Now(), Score: &curves.Score{Metric: metric, Value: metric.Orient(c.GetScore())}})
+			score := &curves.Score{Metric: metric, Value: metric.Orient(c.GetScore())}
+			scores = append(scores, curves.Entry{Step: step, Time: time.Now(), Score: score})
 		}
 	}
 	if ev.gen.rank != 0 && ev.gen.ctx.Err() == nil {
-		ev.gen.agent.curves.Flush(context.Background(), ev.gen.makeCurvesTarget(ringleader.Step(m.Step)))
+		ev.gen.storeScores(context.Background(), ringleader.Step(m.Step), scores)
+		return
 	}
+	ev.gen.agent.curves.AddEvaluationsOf(ringleader.JobID(ev.gen.assign.JobId), scores)
 }
 
 // maxResent bounds the reports of evaluations that a new leader is told again.
