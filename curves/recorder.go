@@ -15,12 +15,11 @@ const (
 // Recorder remembers the newest steps of the job that a worker trains. A worker has one Recorder
 // for all its generations. Only Flush, StoreEvaluations and Wait wait for a store.
 type Recorder struct {
-	mu        sync.Mutex
-	job       ringleader.JobID
-	history   *history // of job; see findHistory
-	storing   *Storing // nil if the worker is not rank 0
-	last      chan struct{}
-	lastOther chan struct{} // closed when the evaluations of other jobs are stored
+	mu         sync.Mutex
+	job        ringleader.JobID
+	history    *history   // of job; see findHistory
+	storing    *Storing   // nil if the worker is not rank 0
+	unfinished []*Storing // may still write
 }
 
 // history holds the entries of one job, guarded by the Recorder's mu. A Storing keeps its history,

@@ -117,7 +117,8 @@ func (s heldStore) Put(ctx context.Context, name string, body io.ReadSeeker, siz
 	return s.Store.Put(ctx, name, body, size, sum, ifAbsent)
 }
 
-// TestEvaluationOfPreviousJob: the saver of a job that has ended must not add to the next job.
+// TestEvaluationOfPreviousJob: the saver of a job that has ended must not add to the next job,
+// and its store must not get the next job's entries.
 func TestEvaluationOfPreviousJob(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		var r Recorder
@@ -125,7 +126,44 @@ func TestEvaluationOfPreviousJob(t *testing.T) {
 		r.Begin("job-b", 0)
 		r.AddEvaluationsOf("job-a", []Entry{makeEntry(1, Recall, 0.5)})
 		r.AddEvaluationsOf("job-b", []Entry{makeEntry(2, Recall, 0.25)})
-		r.Flush(t.Context(), makeSlowTarget(store, 1, 0))
+		previous := mem.New()
+		r.FlushInBackground("job-a", makeSlowTarget(previous, 1, 0))
+		r.FlushInBackground("job-b", makeSlowTarget(store, 1, 0))
+		r.Wait()
+		checkCurve(t, previous, Recall)
 		checkCurve(t, store, Recall, 0.25)
+	})
+}
+
+// TestWritesWaitOnlyForTheirStore: while a job's last write hangs, the next job's write waits for
+// it only if both have the same store. There the later file must be the one that counts.
+func TestWritesWaitOnlyForTheirStore(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		var r Recorder
+		train := func(job ringleader.JobID, loss float64, to Target) {
+			r.Begin(job, 0)
+			r.AddStep(makeEntry(1, Loss, loss))
+			r.Store(to).End()
+		}
+		shared, other := mem.New(), mem.New()
+		mayOpen := make(chan struct{})
+		hanging := makeSlowTarget(shared, 1, 0)
+		hanging.Open = func(context.Context) (checkpoints.Store, error) {
+			<-mayOpen
+			return shared, nil
+		}
+		elsewhere := makeSlowTarget(other, 1, 0)
+		elsewhere.URL = "mem:other"
+
+		train("job-a", 1, hanging)
+		train("job-b", 2, elsewhere)
+		train("job-c", 3, makeSlowTarget(shared, 1, 0))
+		time.Sleep(5 * time.Second)
+		checkCurve(t, other, Loss, 2)
+		checkCurve(t, shared, Loss)
+
+		close(mayOpen)
+		r.Wait()
+		checkCurve(t, shared, Loss, 3)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -34,6 +35,8 @@ type Target struct {
 	Step       ringleader.Step // after which the generation begins
 	Log        *slog.Logger
 	Run        int // see checkpoints.Origin; 0: unknown
+	// URL names the store. Its files are written in order, without waiting for other stores.
+	URL string
 }
 
 // Storing stores what a Recorder has recorded, in a goroutine of its own.
@@ -41,10 +44,10 @@ type Storing struct {
 	recorder *Recorder
 	history  *history // guarded by recorder.mu
 	to       Target
-	before   <-chan struct{} // closed when the Storing before this one has ended
-	steps    int             // of this generation; guarded by recorder.mu
-	nextFile int             // value of steps for the next signal on due; guarded by recorder.mu
-	due      chan struct{}   // capacity 1
+	before   []*Storing    // must be done before this one writes
+	steps    int           // of this generation; guarded by recorder.mu
+	nextFile int           // value of steps for the next signal on due; guarded by recorder.mu
+	due      chan struct{} // capacity 1
 	end      chan struct{}
 	done     chan struct{}
 
@@ -61,68 +64,23 @@ type Storing struct {
 func (r *Recorder) Store(to Target) *Storing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.storing = r.startStoring(r.findHistory(), to, &r.last)
+	r.storing = r.startStoring(r.findHistory(), to)
 	return r.storing
 }
 
-// startStoring returns a Storing that waits until the channel in last is closed, and puts its own
-// channel there. The caller holds mu.
-func (r *Recorder) startStoring(h *history, to Target, last *chan struct{}) *Storing {
+// startStoring returns a Storing that waits for the earlier ones of its store, except for that of
+// the running generation, which may last for days. The caller holds mu.
+func (r *Recorder) startStoring(h *history, to Target) *Storing {
 	s := &Storing{recorder: r, history: h, to: to, nextFile: fileSteps}
 	s.due, s.end, s.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
-	s.before, *last = *last, s.done
+	for _, earlier := range r.unfinished {
+		if earlier.to.URL == to.URL && earlier != r.storing {
+			s.before = append(s.before, earlier)
+		}
+	}
+	r.unfinished = append(r.unfinished, s)
 	go s.run()
 	return s
-}
-
-// Flush stores the entries so far, and waits for that until ctx ends. Between Store and End it
-// leaves them to the running Storing, and returns at once.
-func (r *Recorder) Flush(ctx context.Context, to Target) {
-	r.mu.Lock()
-	s := r.startFlush(to)
-	r.mu.Unlock()
-	s.finishFlush(ctx)
-}
-
-// StoreEvaluations records evaluations of a job, and stores them as Flush does. The worker may not
-// have begun that job, or may have moved on to another one, whose entries then stay as they are.
-func (r *Recorder) StoreEvaluations(ctx context.Context, job ringleader.JobID, evaluations []Entry, to Target) {
-	var s *Storing
-	r.mu.Lock()
-	if r.job == job {
-		for _, e := range evaluations {
-			r.addEvaluation(e)
-		}
-		s = r.startFlush(to)
-	} else {
-		other := &history{}
-		for _, e := range evaluations {
-			other.addEvaluation(e)
-		}
-		s = r.startStoring(other, to, &r.lastOther) // r.last may stay open for a whole generation
-	}
-	r.mu.Unlock()
-	s.finishFlush(ctx)
-}
-
-// startFlush returns a Storing for the current job, or nil if one is running. The caller holds mu.
-func (r *Recorder) startFlush(to Target) *Storing {
-	if r.storing != nil {
-		return nil
-	}
-	return r.startStoring(r.findHistory(), to, &r.last)
-}
-
-// finishFlush lets a Storing write its only file, and waits for that until ctx ends. s may be nil.
-func (s *Storing) finishFlush(ctx context.Context) {
-	if s == nil {
-		return
-	}
-	close(s.end)
-	select {
-	case <-s.done:
-	case <-ctx.Done():
-	}
 }
 
 // End stores the last steps in the background. It returns at once.
@@ -148,12 +106,10 @@ func (r *Recorder) StoreNow() {
 // targets bound the wait. All Storings have ended.
 func (r *Recorder) Wait() {
 	r.mu.Lock()
-	pending := []chan struct{}{r.last, r.lastOther}
+	unfinished := slices.Clone(r.unfinished)
 	r.mu.Unlock()
-	for _, done := range pending {
-		if done != nil {
-			<-done
-		}
+	for _, s := range unfinished {
+		<-s.done
 	}
 }
 
@@ -183,10 +139,11 @@ func (s *Storing) signal() {
 }
 
 func (s *Storing) run() {
-	defer close(s.done)
-	if s.before != nil {
-		<-s.before
+	defer s.markDone()
+	for _, earlier := range s.before {
+		<-earlier.done
 	}
+	s.before = nil // frees the histories of earlier jobs
 	began, timer := time.Now(), time.NewTimer(fileTime)
 	defer timer.Stop()
 	for ended := false; !ended; timer.Reset(max(fileTime, time.Since(began)/fileShare)) {
@@ -200,6 +157,14 @@ func (s *Storing) run() {
 			s.to.Log.Warn("store curves", "generation", s.to.Generation, "error", err)
 		}
 	}
+}
+
+func (s *Storing) markDone() {
+	r := s.recorder
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unfinished = slices.DeleteFunc(r.unfinished, func(other *Storing) bool { return other == s })
+	close(s.done)
 }
 
 // storeEntries writes a file with all entries that are not in the store yet.

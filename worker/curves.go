@@ -34,6 +34,7 @@ func (g *generation) makeCurvesTarget(step ringleader.Step) curves.Target {
 	how, open := g.spec.How, g.agent.stores.openerFor(g.assign.JobId)
 	return curves.Target{
 		Open:       func(ctx context.Context) (checkpoints.Store, error) { return open(ctx, how.Store) },
+		URL:        how.Store,
 		Limit:      time.Duration(how.Deadlines.Store),
 		Generation: ringleader.Generation(g.assign.Generation),
 		Step:       step,

@@ -86,7 +86,7 @@ func (a *agent) storeForgotten(ctx context.Context, g *generation, h *rpcpb.Hold
 		return errors.New("the worker held no trained state")
 	}
 	if g.rank == 0 { // the scores may have missed the store during an outage
-		a.curves.Store(g.makeCurvesTarget(ringleader.Step(h.Step))).End()
+		a.curves.FlushInBackground(ringleader.JobID(h.JobId), g.makeCurvesTarget(ringleader.Step(h.Step)))
 	}
 	return a.awaitStored(ctx, g, h)
 }
