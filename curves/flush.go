@@ -6,16 +6,8 @@ import (
 	"github.com/ringleader-dev/ringleader"
 )
 
-// Flush stores the entries so far, and waits for that until ctx ends. Between Store and End it
-// leaves them to the running Storing, and returns at once.
-func (r *Recorder) Flush(ctx context.Context, to Target) {
-	r.mu.Lock()
-	s := r.startFlush(to)
-	r.mu.Unlock()
-	s.finishFlush(ctx)
-}
-
-// FlushInBackground is Flush without the wait. It stores nothing if the entries are another job's.
+// FlushInBackground starts to store a job's entries so far, and returns at once. It stores nothing
+// if the entries are another job's. Between Store and End it leaves them to the running Storing.
 func (r *Recorder) FlushInBackground(job ringleader.JobID, to Target) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -27,8 +19,9 @@ func (r *Recorder) FlushInBackground(job ringleader.JobID, to Target) {
 	}
 }
 
-// StoreEvaluations records evaluations of a job, and stores them as Flush does. The worker may not
-// have begun that job, or may have moved on to another one, whose entries then stay as they are.
+// StoreEvaluations records evaluations of a job, and waits until they are stored or ctx ends. If a
+// Storing of that job is running, it leaves them to that one and returns at once. The worker may
+// not have begun the job, or may have moved on to another one, whose entries then stay as they are.
 func (r *Recorder) StoreEvaluations(ctx context.Context, job ringleader.JobID, evaluations []Entry, to Target) {
 	var s *Storing
 	r.mu.Lock()
@@ -45,19 +38,6 @@ func (r *Recorder) StoreEvaluations(ctx context.Context, job ringleader.JobID, e
 		s = r.startStoring(other, to)
 	}
 	r.mu.Unlock()
-	s.finishFlush(ctx)
-}
-
-// startFlush returns a Storing for the current job, or nil if one is running. The caller holds mu.
-func (r *Recorder) startFlush(to Target) *Storing {
-	if r.storing != nil {
-		return nil
-	}
-	return r.startStoring(r.findHistory(), to)
-}
-
-// finishFlush lets a Storing write its only file, and waits for that until ctx ends. s may be nil.
-func (s *Storing) finishFlush(ctx context.Context) {
 	if s == nil {
 		return
 	}
@@ -66,4 +46,12 @@ func (s *Storing) finishFlush(ctx context.Context) {
 	case <-s.done:
 	case <-ctx.Done():
 	}
+}
+
+// startFlush returns a Storing for the current job, or nil if one is running. The caller holds mu.
+func (r *Recorder) startFlush(to Target) *Storing {
+	if r.storing != nil {
+		return nil
+	}
+	return r.startStoring(r.findHistory(), to)
 }

@@ -167,3 +167,34 @@ func TestWritesWaitOnlyForTheirStore(t *testing.T) {
 		checkCurve(t, shared, Loss, 3)
 	})
 }
+
+// TestEvaluationsPassARunningJob: the late evaluations of a job do not wait for the end of the next
+// job's generation, even if both jobs have the same store.
+func TestEvaluationsPassARunningJob(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		var r Recorder
+		store := mem.New()
+		r.Begin("job-b", 3)
+		running := r.Store(makeSlowTarget(store, 1, 3))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		r.StoreEvaluations(ctx, "job-a", []Entry{makeEntry(3, Recall, 0.5)}, makeSlowTarget(store, 1, 3))
+		checkCurve(t, store, Recall, 0.5)
+		running.End()
+		r.Wait()
+	})
+}
+
+// TestStoreBeforeBegin: a caller may start to store before it names the job.
+func TestStoreBeforeBegin(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		var r Recorder
+		store := mem.New()
+		running := r.Store(makeSlowTarget(store, 1, 0))
+		r.Begin("job-a", 0)
+		r.AddStep(makeEntry(1, Loss, 2))
+		running.End()
+		r.Wait()
+		checkCurve(t, store, Loss, 2)
+	})
+}
