@@ -153,7 +153,7 @@ func TestWritesWaitOnlyForTheirStore(t *testing.T) {
 			return shared, nil
 		}
 		elsewhere := makeSlowTarget(other, 1, 0)
-		elsewhere.URL = "mem:other"
+		elsewhere.URL = "s3://bucket/other"
 
 		train("job-a", 1, hanging)
 		train("job-b", 2, elsewhere)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
 // Dir is the directory of the curves in a run's store.
@@ -74,7 +75,8 @@ func (r *Recorder) startStoring(h *history, to Target) *Storing {
 	s := &Storing{recorder: r, history: h, to: to, nextFile: fileSteps}
 	s.due, s.end, s.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
 	for _, earlier := range r.unfinished {
-		if earlier.to.URL == to.URL && earlier != r.storing {
+		isSameStore := place.Of(earlier.to.URL) == place.Of(to.URL)
+		if isSameStore && earlier != r.storing {
 			s.before = append(s.before, earlier)
 		}
 	}
