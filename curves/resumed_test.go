@@ -3,23 +3,12 @@ package curves
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
-
-// makeDelayedTarget returns a target whose store opens after a delay.
-func makeDelayedTarget(store checkpoints.Store, delay time.Duration, after ringleader.Step) Target {
-	to := makeSlowTarget(store, 1, after)
-	to.Open = func(context.Context) (checkpoints.Store, error) {
-		time.Sleep(delay)
-		return store, nil
-	}
-	return to
-}
 
 // addLosses records steps whose loss is their number.
 func addLosses(r *Recorder, steps ...ringleader.Step) {
@@ -41,13 +30,14 @@ func TestResumeWithAnotherSpelling(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
 				var r Recorder
 				store := mem.New()
-				slow := makeDelayedTarget(store, 20*time.Second, 0)
+				slow := makeSlowTarget(store, 1, 0)
 				slow.URL = urls[0]
 				r.Begin("job-a", 0)
 				addLosses(&r, 1, 2)
 				r.Store(slow).End()
 
-				quick := makeDelayedTarget(store, 0, 2)
+				quick := makeSlowTarget(store, 1, 2)
+				quick.Open = func(context.Context) (checkpoints.Store, error) { return store, nil }
 				quick.URL = urls[1]
 				r.Begin("job-b", 2)
 				addLosses(&r, 3, 4)
