@@ -24,21 +24,21 @@ func WriteTensors(w io.Writer, tensors []RawTensor) error {
 	return writeFile(w, torchMetadata, tensors)
 }
 
-// Provenance says which state a file of a model comes from. It has nothing else about the run, so
-// that equal runs give equal files.
+// Provenance identifies the checkpoint from which a model file was exported. It is stored in the
+// file's header. It leaves out job ids, paths and times, so that equal runs give equal files.
 type Provenance struct {
-	Job, State string // the digests
+	Job, State string // the job digest and the state digest, in hexadecimal
 	Step       ringleader.Step
 }
 
-// The names of its fields in the header of a file.
+// The keys under which the metadata of a safetensors header holds a Provenance.
 const (
 	jobKey   = "ringleader.job_digest"
 	stateKey = "ringleader.state_digest"
 	stepKey  = "ringleader.step"
 )
 
-// Provenance returns that of the checkpoint's model.
+// Provenance returns what an export of the checkpoint records about its origin.
 func (m *Manifest) Provenance() Provenance {
 	return Provenance{Job: m.Job.String(), State: m.State.String(), Step: m.Step}
 }
@@ -49,13 +49,13 @@ func (p Provenance) encodeMetadata() map[string]string {
 	return metadata
 }
 
-// WriteModel is WriteTensors for the export of a checkpoint.
+// WriteModel writes tensors as WriteTensors does, and records their provenance in the header.
 func WriteModel(w io.Writer, from Provenance, tensors []RawTensor) error {
 	return writeFile(w, from.encodeMetadata(), tensors)
 }
 
-// ReadProvenance reads the header of a safetensors file of size bytes. The error wraps ErrNotExist
-// if the header has no provenance.
+// ReadProvenance returns the provenance in the header of a safetensors file that is size bytes
+// long. The error wraps ErrNotExist if the header records none.
 func ReadProvenance(r io.Reader, size int64) (Provenance, error) {
 	file, err := safetensors.NewReader(r, size)
 	if err != nil {

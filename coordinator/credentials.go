@@ -92,13 +92,17 @@ func hideInJob(v state.View, caller identity.Caller, j *rpcpb.JobInfo) {
 	}
 }
 
-// isTeammate reports whether the state shows that a submitter may read the logs of a job.
+// isTeammate reports whether a submitter may read the logs of someone else's job, and so may see
+// its source too. It decides from the replicated state alone, without opening the job's store.
 func isTeammate(v state.View, caller identity.Caller, j *logpb.Job) bool {
 	return mayReadJob(describePerson(v, caller), j) && !j.Demand.Admission.GetPrivateStore()
 }
 
-// hideProgram hides a job's source and keys, also where an error or an event quotes a key. A list
-// has no specs, so stored is that of the state.
+// hideProgram masks the source of a job's program, and the words in its config that look like API
+// keys. It also masks such a word where an error or an event quotes it from the program.
+//
+// The jobs in a list come without their specs. For those, the words are looked up in stored, which
+// is the job's spec in the replicated state.
 func hideProgram(j *rpcpb.JobInfo, stored []byte) {
 	spec := j.Spec
 	isInProgram := func(word string) bool {

@@ -68,7 +68,9 @@ func (f *keepFlags) keepRun(ctx context.Context, name string, out io.Writer) err
 	defer run.Store.Close()
 	result := fields{"store": run.Store.URL(), "run": run.Number, "kept": true}
 	if !f.undo {
-		if dir := path.Base(found.url); run.Run.Has(dir) { // a later job may have continued the run
+		// A job's name stands for that job's last checkpoint. If a later job has continued the run,
+		// the run's newest checkpoint is a different one, and Keep would mark that instead.
+		if dir := path.Base(found.url); run.Run.Has(dir) {
 			run.Checkpoints = []checkpoints.Found{{Dir: dir, Committed: true}}
 		}
 		mark, err := run.Keep(ctx)
@@ -90,8 +92,8 @@ func (f *keepFlags) keepRun(ctx context.Context, name string, out io.Writer) err
 	return printValue(out, f.asJSON, result, "run %d of %s is not kept\n", run.Number, run.Store.URL())
 }
 
-// removeMarks removes the marks of a run, except for those of jobs that the cluster keeps. It
-// returns the id of such a job, or an empty text.
+// removeMarks deletes a run's marks from its store. A job's mark stays if the cluster says that the
+// job is still kept. keeper is then the id of that job, and is empty otherwise.
 func removeMarks(ctx context.Context, coordinators *connection, run *runstore.Named) (keeper string, _ error) {
 	marks, err := run.ListMarks(ctx)
 	if err != nil {
@@ -115,7 +117,8 @@ func (c *connection) keepsJob(ctx context.Context, id string) bool {
 	return j.GetKept()
 }
 
-// updateMark writes or removes the mark of a job in place of a leader that has not done so.
+// updateMark writes a job's mark if the job is kept, and removes it otherwise. That is normally the
+// leader's task. `job keep` calls this if the leader cannot reach the store, or is too old to try.
 func updateMark(ctx context.Context, j *rpcpb.JobInfo) error {
 	spec, err := job.FromCanonical(j.Spec)
 	if err != nil {
@@ -135,7 +138,8 @@ func updateMark(ctx context.Context, j *rpcpb.JobInfo) error {
 	case newest == nil:
 		return nil
 	case !j.Kept:
-		// A store that this machine lacks would take the deletion without an error.
+		// Deleting a missing file succeeds. So first make sure that this machine really sees the
+		// store, and not, for example, the empty folder of a disk that is not mounted.
 		if found, err := checkpoints.List(ctx, store, ""); len(found) == 0 {
 			return cmp.Or(err, fmt.Errorf("find a checkpoint in %s: %w", store.URL(), checkpoints.ErrNotExist))
 		}

@@ -23,18 +23,18 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// storeMove is one call of coordinator move-stores.
+// storeMove holds the arguments and flags of coordinator move-stores.
 type storeMove struct {
 	from, to                  place.Place
 	yes, allowMissing, asJSON bool
 }
 
-// movedJob is a row of its list.
+// movedJob is one row of the table that coordinator move-stores prints.
 type movedJob struct {
 	ID       string `json:"id"`
 	Store    string `json:"store"`
 	NewStore string `json:"new_store"`
-	Problem  string `json:"problem,omitempty"` // what the new place lacks
+	Problem  string `json:"problem,omitempty"` // why the copy of its files is incomplete
 	Moved    bool   `json:"moved"`
 }
 
@@ -98,7 +98,8 @@ func (m *storeMove) moveJobs(ctx context.Context, cl *client.Client, out io.Writ
 	}))
 }
 
-// checkCopies returns a row for each job, and the number of those with a problem.
+// checkCopies checks that the files of each job in the plan have been copied to TO. It returns a
+// row for each job, and the number of jobs whose copy is incomplete.
 func (m *storeMove) checkCopies(ctx context.Context, plan []*rpcpb.Relocation) (list []movedJob, lacking int, _ error) {
 	list = []movedJob{}
 	if len(plan) == 0 {
@@ -126,7 +127,7 @@ func (m *storeMove) checkCopies(ctx context.Context, plan []*rpcpb.Relocation) (
 	return list, lacking, nil
 }
 
-// listSizes returns the size of each file below a place, by its name there.
+// listSizes maps the relative name of each file below a folder or an S3 prefix to its size.
 func listSizes(ctx context.Context, at place.Place) (map[string]int64, error) {
 	store, err := opener.OpenStore(ctx, at.String())
 	if err != nil {
@@ -141,20 +142,22 @@ func listSizes(ctx context.Context, at place.Place) (map[string]int64, error) {
 	return sizes, err
 }
 
-// storeCopy has the files at both places. Those of the original may be unknown, or gone.
+// storeCopy compares the files below FROM (the original) with those below TO (the copy). If the
+// old disk is gone or cannot be read, the original has no files.
 type storeCopy struct {
 	*storeMove
-	original, copied map[string]int64
-	names            []string // of original, sorted
+	original, copied map[string]int64 // the sizes of the files, by relative name
+	names            []string         // the keys of original, sorted
 }
 
-// nameBelow returns the name of a place below FROM, which is empty for FROM itself.
+// nameBelow returns the path of url relative to FROM. url must be FROM or lie below it.
 func (c storeCopy) nameBelow(url string) string {
 	return strings.TrimPrefix(place.Of(url).String()[len(c.from.String()):], "/")
 }
 
-// checkJob returns an error unless the copy has all that a job has at the old place. Without the
-// original, the job's record and the manifests say what must be there.
+// checkJob returns an error if the copy lacks a file of a job's store, or something else below FROM
+// that the job needs. It also checks the job's newest and best checkpoints against their manifests,
+// which works even if the original is gone.
 func (c storeCopy) checkJob(ctx context.Context, j *rpcpb.Relocation) error {
 	if place.Of(j.Store).Within(c.from) {
 		store := c.nameBelow(j.Store)
@@ -165,7 +168,7 @@ func (c storeCopy) checkJob(ctx context.Context, j *rpcpb.Relocation) error {
 		for _, dir := range j.Results {
 			manifest := path.Join(store, dir, checkpoints.ManifestName)
 			if _, isThere := c.original[manifest]; count > 0 && !isThere {
-				continue // a later job's retention has deleted it
+				continue // the original lacks it too: a later job's retention has deleted it
 			}
 			if err := c.checkCheckpoint(ctx, path.Join(store, dir)); err != nil {
 				return err
@@ -180,7 +183,8 @@ func (c storeCopy) checkJob(ctx context.Context, j *rpcpb.Relocation) error {
 	return nil
 }
 
-// checkNeeded checks an archive, a checkpoint or a run that a job names.
+// checkNeeded checks the copy of something that a job depends on: the checkpoint or the run from
+// which it starts, or the zip archive of its code.
 func (c storeCopy) checkNeeded(ctx context.Context, url string) error {
 	name := c.nameBelow(url)
 	size, wasThere := c.original[name]
@@ -196,7 +200,8 @@ func (c storeCopy) checkNeeded(ctx context.Context, url string) error {
 	return nil
 }
 
-// compareFolder compares the sizes of the original's files in a folder, and returns their number.
+// compareFolder checks that each file in a folder of the original has a copy of the same size. It
+// returns how many files it has compared.
 func (c storeCopy) compareFolder(folder string) (count int, _ error) {
 	prefix := strings.TrimPrefix(folder+"/", "/")
 	first, _ := slices.BinarySearch(c.names, prefix)
@@ -212,7 +217,8 @@ func (c storeCopy) compareFolder(folder string) (count int, _ error) {
 	return count, nil
 }
 
-// checkCheckpoint compares the copy of a checkpoint with its manifest.
+// checkCheckpoint checks that the copy of a checkpoint has every file that its manifest lists, with
+// the right size. It does not read the files.
 func (c storeCopy) checkCheckpoint(ctx context.Context, dir string) error {
 	store, err := opener.OpenStore(ctx, c.to.String())
 	if err != nil {
