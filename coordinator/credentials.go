@@ -102,16 +102,16 @@ func isTeammate(v state.View, caller identity.Caller, j *logpb.Job) bool {
 // keys. It also masks such a word where an error or an event quotes it from the program.
 //
 // The jobs in a list come without their specs. For those, the words are looked up in stored, which
-// is the job's spec in the replicated state.
+// is the job's spec in the replicated state. An archived job has none, so all of them are masked.
 func hideProgram(j *rpcpb.JobInfo, stored []byte) {
 	spec := j.Spec
 	isInProgram := func(word string) bool {
-		parsed, _ := job.FromCanonical(stored)
+		parsed, err := job.FromCanonical(stored)
 		if len(spec) > 0 {
-			parsed, _ = job.FromCanonical(spec)
+			parsed, err = job.FromCanonical(spec)
 		}
 		p := parsed.What.Program
-		return strings.Contains(p.Source, word) || strings.Contains(string(p.Config), word)
+		return err != nil || strings.Contains(p.Source, word) || strings.Contains(string(p.Config), word)
 	}
 	j.Reason = printable.HideKeys(j.Reason, isInProgram)
 	for _, e := range j.Events {

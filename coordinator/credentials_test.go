@@ -70,6 +70,15 @@ func TestNoOneSeesCredentialsInEvents(t *testing.T) {
 	}
 }
 
+// TestViewersSeeNoKeyOfAnArchivedJob: the state keeps such a job's error, but not its program.
+func TestViewersSeeNoKeyOfAnArchivedJob(t *testing.T) {
+	j := &rpcpb.JobInfo{Archived: true, Reason: "ValueError: bad key a1b2c3d4e5f6a7b8c9d0e1f2"}
+	hideInAnswer(state.New().View(), identity.Caller{Role: identity.Viewer}, &rpcpb.ListJobsResponse{Jobs: []*rpcpb.JobInfo{j}})
+	if want := "ValueError: bad key ****"; j.Reason != want {
+		t.Errorf("a viewer sees %q; expected %q", j.Reason, want)
+	}
+}
+
 func TestPlacesHaveNoCredentials(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {
 		for url, want := range map[string]codes.Code{
