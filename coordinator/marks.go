@@ -51,7 +51,7 @@ func (l *leadership) updateMarks(ctx context.Context) error {
 		updates.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, markChoreLimit)
 			defer cancel()
-			if err := l.updateMark(ctx, j.Id); err != nil && !errors.Is(err, errUnmanaged) {
+			if err := l.updateMark(ctx, j.Id, false); err != nil && !errors.Is(err, errUnmanaged) {
 				return fmt.Errorf("job %s: %w", j.Id, err)
 			}
 			return nil
@@ -62,8 +62,9 @@ func (l *leadership) updateMarks(ctx context.Context) error {
 
 var errUnmanaged = errors.New("the store is not below the coordinators' --stores")
 
-// updateMark makes the store of a job agree with the present state.
-func (l *leadership) updateMark(ctx context.Context, id string) error {
+// updateMark makes the store of a job agree with the present state. Unless rewrites is set, it
+// skips a mark that this leader has already written.
+func (l *leadership) updateMark(ctx context.Context, id string, rewrites bool) error {
 	known, _ := l.marks.byJob.LoadOrStore(id, &jobMark{turn: make(chan struct{}, 1)})
 	m := known.(*jobMark)
 	select {
@@ -80,7 +81,7 @@ func (l *leadership) updateMark(ctx context.Context, id string) error {
 	isKept := j.Kept && !j.Deleting
 	mark := describeMark(j)
 	wanted := fmt.Sprint(j.Demand.Store, mark)
-	if isKept && m.stored == wanted || !isKept && !isWithdrawn {
+	if isKept && m.stored == wanted && !rewrites || !isKept && !isWithdrawn {
 		return nil
 	}
 	at := l.c.locateStore(j.Demand.Store)
@@ -127,7 +128,7 @@ func (l *leadership) followKeeping(ctx context.Context, j *rpcpb.JobInfo) {
 	if !j.Kept {
 		l.marks.withdrawn.Store(j.Id, true)
 	}
-	err := l.updateMark(ctx, j.Id)
+	err := l.updateMark(ctx, j.Id, true) // someone may have removed the mark from the store
 	j.StoreAgrees = err == nil
 	if err == nil {
 		return

@@ -57,6 +57,13 @@ func TestMarksFollowKeptJobs(t *testing.T) {
 		if !exists(mark) {
 			t.Error("the answer has come before the mark")
 		}
+		if err := os.Remove(mark); err != nil {
+			t.Fatal(err)
+		}
+		control(rpcpb.JobAction_JOB_ACTION_KEEP, "")
+		if !exists(mark) {
+			t.Error("keeping the job again has not replaced its lost mark")
+		}
 		c.mustDelete(id)
 		if exists(mark) {
 			t.Error("the mark has outlived the deletion of its job")
