@@ -55,6 +55,11 @@ func (f *keepFlags) keepRun(ctx context.Context, name string, out io.Writer) err
 	if err != nil {
 		return err
 	}
+	return f.markRun(ctx, coordinators, found, name, out)
+}
+
+// markRun marks the run that the user has named, or with --undo removes its marks.
+func (f *keepFlags) markRun(ctx context.Context, coordinators *connection, found foundRun, name string, out io.Writer) (err error) {
 	if found.isRelayed() {
 		return exitcode.With(exitcode.Input, fmt.Errorf("keep %s: this machine cannot reach its store; use `ringleader job keep`", name))
 	}
@@ -109,11 +114,16 @@ func removeMarks(ctx context.Context, coordinators *connection, run *runstore.Na
 	return keeper, nil
 }
 
-// keepsJob reports whether the cluster answers soon, and keeps a job.
+// keepsJob reports whether the cluster says that a job is kept. A cluster that does not answer may
+// be gone for good, so that counts as no, with a warning.
 func (c *connection) keepsJob(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, keyLimit)
 	defer cancel()
-	j, _ := c.getJob(ctx, id) // the cluster may be gone for good
+	j, err := c.getJob(ctx, id)
+	if err != nil {
+		fmt.Fprintf(stderr, "ringleader: warning: removing the mark of %s, although no cluster has said whether that job is kept (%s); "+
+			"to mark it again, run `ringleader job keep %[1]s`\n", id, printable.Escape(err.Error()))
+	}
 	return j.GetKept()
 }
 
