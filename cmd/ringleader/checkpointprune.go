@@ -115,7 +115,7 @@ func (f *pruneFlags) askCluster(ctx context.Context, store checkpoints.Store, pl
 	answer, err := cl.ClearPruning(asking, request)
 	var jobs []*rpcpb.JobInfo
 	if err == nil {
-		jobs, err = cl.List(asking)
+		jobs, err = listWithArchived(asking, cl)
 	}
 	switch {
 	case status.Code(err) == codes.PermissionDenied:
@@ -148,6 +148,16 @@ func (f *pruneFlags) askCluster(ctx context.Context, store checkpoints.Store, pl
 		return errors.New("a job has just begun to need one of the checkpoints, so nothing was deleted; run the command again")
 	}
 	return exitcode.WithStatus(err)
+}
+
+// listWithArchived returns all jobs that the cluster remembers. A plain list has only recent ones.
+func listWithArchived(ctx context.Context, cl *client.Client) ([]*rpcpb.JobInfo, error) {
+	recent, err := cl.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	archived, err := cl.ListPage(ctx, &rpcpb.ListJobsRequest{Filter: &rpcpb.JobFilter{Archived: true}})
+	return append(recent, archived.GetJobs()...), err
 }
 
 // findUnsuccessful returns the newest checkpoints of a store's jobs with which none has succeeded.

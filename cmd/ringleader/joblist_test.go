@@ -64,4 +64,9 @@ func TestSearchNamesTheArchive(t *testing.T) {
 			t.Errorf("%s: the note is not %v in %.300q", args, want, out)
 		}
 	}
+	// checkpoint prune must learn of an archived job's failure too.
+	all, err := listWithArchived(t.Context(), cl)
+	if noError(t, err); len(all) != state.MaxEndedJobs+1 {
+		t.Errorf("%d jobs with the archived one; expected %d", len(all), state.MaxEndedJobs+1)
+	}
 }
