@@ -81,6 +81,31 @@ func TestWhichFilesEndCurves(t *testing.T) {
 	}
 }
 
+// TestAfterAFileWithoutANonce: version 0.12 has stored the steps 1 to 4 under the run's number. If
+// that was before the run began, they are those of an attempt that left no checkpoint. If it was
+// later, they are the run's own, and the worker that now stores step 1 was suspended.
+func TestAfterAFileWithoutANonce(t *testing.T) {
+	for when, want := range map[time.Duration][]float64{-time.Hour: {9}, time.Hour: {9, 2, 3, 4}} {
+		faketime.Test(t, func(t *testing.T) {
+			store := mem.New()
+			var entries []Entry
+			for step := range ringleader.Step(4) {
+				entries = append(entries, makeEntry(step+1, Loss, float64(step+1)))
+			}
+			at := time.Now().Add(when)
+			store.Set(fileName(at.Unix(), 1, 4), encodeFile(writer{run: 1}, 1, at, entries))
+			target := makeSlowTarget(store, 1, 0)
+			target.Nonce = "a"
+			var r Recorder
+			r.Begin("job-a", 0)
+			r.AddStep(makeEntry(1, Loss, 9))
+			r.Store(target).End()
+			r.Wait()
+			checkCurve(t, store, Loss, want...)
+		})
+	}
+}
+
 // TestReadThinned: a long curve keeps its ends and peaks, and its points are spread evenly.
 func TestReadThinned(t *testing.T) {
 	const steps, perFile = 100_000, 5000

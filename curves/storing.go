@@ -244,8 +244,13 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 	return nil
 }
 
-// isOtherRun tells whether a file is known to be of a different run than the target's.
+// isOtherRun tells whether the newest file is known to be of a different run than the target's.
 func (s *Storing) isOtherRun(by writer) bool {
+	if by.run == s.to.Run && by.nonce == "" && s.to.Nonce != "" {
+		// Version 0.12 recorded no nonce, but a file from before step 1 cannot be this run's.
+		steps, _ := s.entriesAfter(0)
+		return len(steps) > 0 && steps[0].Step == 1 && s.newest < steps[0].Time.Unix()
+	}
 	return by.run != 0 && by.run != s.to.Run || by.nonce != "" && s.to.Nonce != "" && by.nonce != s.to.Nonce
 }
 
