@@ -437,3 +437,45 @@ func TestListerRanksAsTheServer(t *testing.T) {
 		t.Errorf("%d lists; want one for each of the 30 customers, and none for visitors without actions", lists)
 	}
 }
+
+// A ranker does not see the actions at the midnight before its request, since their log may have
+// only dates. But the clock of such a log stands at midnight, and so does that of --as-of DATE.
+func TestActionWithoutTimeCountsAtMidnight(t *testing.T) {
+	d := openFolder(t, importPages(t, 9))
+	const midnightMS = pagelog.StartMS + 8*dayMS
+	s := serveData(t, d, func(o *Options) {
+		o.AsOfMS = midnightMS
+		o.Model = nil
+		o.Ranker = newUntrainedRanker(t, d)
+		o.RankBy = []float64{1}
+	})
+	for k, timeMS := range []int64{0, midnightMS} {
+		request := Request{User: fmt.Sprint("c", k), Candidates: []string{"i3"}, TimeMS: timeMS}
+		before := mustRecommend(t, s, request).Items[0].Score
+		request.Actions = []Action{{Item: "i3"}}
+		sent := mustRecommend(t, s, request).Items[0].Score
+		postActions(t, s, request.User, http.StatusOK, request.Actions...)
+		request.Actions = nil
+		posted := mustRecommend(t, s, request).Items[0].Score
+		if math.Abs(sent-before) < 1e-4 || posted != sent {
+			t.Errorf("time_ms %d: the score is %v, %v with a click, and %v with a posted one; want both to change it alike", timeMS, before, sent, posted)
+		}
+	}
+}
+
+// A database pads the ids of a column of fixed width, and an import drops these spaces.
+func TestSpacesAroundUserChangeNothing(t *testing.T) {
+	file := writeText(t, "")
+	s := newTestServer(t, func(o *Options) { o.BlockedUsers = file })
+	user := s.catalogue.examples[0]
+	padded := user + "  "
+	before := mustRecommend(t, s, Request{User: padded})
+	click := Action{Item: "item00001", Action: s.catalogue.meta.Types[0], Surface: s.catalogue.firstSurface()}
+	postActions(t, s, padded, 200, click)
+	if after := mustRecommend(t, s, Request{User: user}); after.Actions != before.Actions+1 {
+		t.Errorf("the user has %d actions; want %d and the posted one", after.Actions, before.Actions)
+	}
+	noError(t, os.Rename(writeText(t, user), file))
+	noError(t, s.readBlockedUsers())
+	expectGone(t, s, padded, click)
+}

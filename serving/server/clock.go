@@ -52,22 +52,39 @@ func (s *server) setClock(c *catalogue) {
 func (c *catalogue) timeRanking(q *query, r *Request, stored dataset.Sequence, added []addedAction, nowMS int64) {
 	q.past = q.history
 	q.timeMS = c.timeOf(&q.past) + 1
-	if !c.ranks || r.TimeMS == 0 && c.clock != WallClock {
+	if !c.ranks {
 		return
 	}
-	q.timeMS = cmp.Or(r.TimeMS, max(nowMS, c.timeOf(&stored)+1))
+	newestMS := c.timeOf(&stored)
+	q.timeMS = newestMS + 1
+	isRunning := r.TimeMS != 0 || c.clock == WallClock
+	if isRunning {
+		q.timeMS = cmp.Or(r.TimeMS, max(nowMS, q.timeMS))
+		newestMS = q.timeMS
+	}
 	added = slices.Clone(added)
-	newestMS := q.timeMS
 	for i := range added {
 		a := &added[i]
-		if a.timeMS == 0 && a.arrivedMS != 0 {
-			a.timeMS = min(a.arrivedMS, newestMS)
+		if a.timeMS == 0 {
+			a.timeMS = newestMS
+			if isRunning && a.arrivedMS != 0 {
+				a.timeMS = min(a.arrivedMS, newestMS)
+			}
+			a.timeMS = c.avoidMidnight(a.timeMS)
 		}
-		a.timeMS = cmp.Or(a.timeMS, newestMS)
 		newestMS = max(newestMS, a.timeMS)
 		q.timeMS = max(q.timeMS, a.timeMS+1)
 	}
 	q.past = c.appendActions(stored, added)
+}
+
+// avoidMidnight moves a time that the server has chosen for an action past midnight. There,
+// dataset.Packer would take it for a mere date, and hide the action for the rest of the day.
+func (c *catalogue) avoidMidnight(timeMS int64) int64 {
+	if timeMS%dayMS == 0 && c.meta.Ranking.Tables != nil {
+		return timeMS + 1
+	}
+	return timeMS
 }
 
 // checkTime checks the field time_ms of a request or an action.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/bitset"
@@ -69,13 +70,17 @@ func (c *catalogue) keepRemovals(old *removals) {
 	maps.DeleteFunc(r.keptErased, func(hash recent.User, _ bool) bool { return r.erased[hash] })
 }
 
-// hashUser returns the hash under which the data set would erase a user.
+// hashUser returns the hash under which the data set would erase a user. Like an import, it
+// ignores spaces around the id.
 func (c *catalogue) hashUser(id string) recent.User {
-	return spelling.HashID(id, !c.userSpelling.HasFraction())
+	return spelling.HashID(strings.TrimSpace(id), !c.userSpelling.HasFraction())
 }
 
 // isGone tells whether a user is erased or blocked.
 func (c *catalogue) isGone(id string) bool {
+	if trimmed := strings.TrimSpace(id); trimmed != id && c.isGone(trimmed) {
+		return true
+	}
 	sets := [3]dataset.Erased{c.removals.erased, c.removals.keptErased}
 	if c.blockedUsers != nil {
 		if list := c.blockedUsers.Load(); list != nil {
