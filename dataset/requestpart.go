@@ -48,7 +48,9 @@ func (r RequestRef) Number() int { return r.First + r.Index }
 
 // request returns the request, with slices of the mapped memory. of describes the requests.
 func (r RequestRef) request(of *Ranking) Request {
-	i, counters, dims := r.Index, len(of.Counters), of.userDims()
+	i := r.Index
+	counters := len(of.Counters)
+	dims := of.userDims()
 	lo, hi := int(r.Offset[i]), int(r.Offset[i+1])
 	request := Request{
 		User: int(r.User[i]), TimeMS: r.TimeMS[i], Chunk: r.Chunk[i],

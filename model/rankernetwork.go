@@ -92,7 +92,9 @@ func (p *rankPass) encodeInput(from, to rankerStage) {
 }
 
 func (p *rankPass) lookUpRows() {
-	n, a, in, c := &p.m.net, &p.act, &p.in.dev, p.m.columns()
+	n, a := &p.m.net, &p.act
+	in := &p.in.dev
+	c := p.m.columns()
 	p.on.Gather(a.candidates, a.vectors, in.item) // [R, V]
 	p.on.Gather(a.x.Columns(c.interest, c.surface), n.interest.mat(p.params), in.interest)
 	p.on.Gather(a.x.Columns(c.surface, c.numbers), n.surface.mat(p.params), in.surface)
@@ -108,7 +110,9 @@ func (p *rankPass) lookUpRows() {
 
 // projectRows completes a.x, except for the columns that depend on the tower.
 func (p *rankPass) projectRows() {
-	n, a, in, c := &p.m.net, &p.act, &p.in.dev, p.m.columns()
+	n, a := &p.m.net, &p.act
+	in := &p.in.dev
+	c := p.m.columns()
 	p.linear(a.x.Columns(c.candidate, c.interest), a.candidates, n.candidate) // [R, P]
 	p.projectFeatures()
 	if p.m.sizes.user > 0 {
@@ -128,7 +132,8 @@ func (p *rankPass) addTower(ctx context.Context) error {
 	if p.m.what.Tower == job.TowerNone {
 		return nil
 	}
-	a, c := &p.act, p.m.columns()
+	a := &p.act
+	c := p.m.columns()
 	o := a.x.Columns(c.tower, c.match)
 	if p.m.what.Tower == job.TowerTransAct {
 		return p.runTransAct(ctx, o)
@@ -144,7 +149,9 @@ func (p *rankPass) addTower(ctx context.Context) error {
 // encodeImpressionsBackward adds the gradients of the parameters that a.x depends on. It changes
 // dx.
 func (p *rankPass) encodeImpressionsBackward(ctx context.Context, dx device.Mat) error {
-	n, a, in, c := &p.m.net, &p.act, &p.in.dev, p.m.columns()
+	n, a := &p.m.net, &p.act
+	in := &p.in.dev
+	c := p.m.columns()
 	p.linearBackward(device.Mat{}, dx.Columns(c.candidate, c.interest), a.candidates, n.candidate)
 	p.on.ScatterAdd(n.interest.mat(p.grad), dx.Columns(c.interest, c.surface), in.interest)
 	p.on.ScatterAdd(n.surface.mat(p.grad), dx.Columns(c.surface, c.numbers), in.surface)
@@ -168,7 +175,9 @@ func (p *rankPass) encodeImpressionsBackward(ctx context.Context, dx device.Mat)
 		p.linearBackward(device.Mat{}, a.query, a.candidates, n.tower.item)
 		return nil
 	}
-	o, do, dmatch := a.x.Columns(c.tower, c.match), dx.Columns(c.tower, c.match), dx.Columns(c.match, c.ramps)
+	o := a.x.Columns(c.tower, c.match)
+	do := dx.Columns(c.tower, c.match)
+	dmatch := dx.Columns(c.match, c.ramps)
 	p.on.Multiply(do, dmatch, a.query, do)
 	p.on.Multiply(a.query, dmatch, o, device.Mat{}) // the gradient of the query, in its place
 	p.linearBackward(device.Mat{}, a.query, a.candidates, n.tower.item)

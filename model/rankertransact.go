@@ -59,8 +59,12 @@ type fusedPart struct {
 // readTokens lists the tokens of all impressions of a batch. A part ends with the impression that
 // brings it to partTokens.
 func (f *fusedInput) readTokens(b *dataset.RequestBatch, partTokens int) {
-	f.action, f.impression, f.offset, f.newest = f.action[:0], f.impression[:0], f.offset[:0], f.newest[:0]
-	f.parts, f.longestPart = f.parts[:0], 0
+	f.action = f.action[:0]
+	f.impression = f.impression[:0]
+	f.offset = f.offset[:0]
+	f.newest = f.newest[:0]
+	f.parts = f.parts[:0]
+	f.longestPart = 0
 	var part fusedPart
 	for q := range b.Request {
 		for r := b.Offset[q]; r < b.Offset[q+1]; r++ {
@@ -69,7 +73,8 @@ func (f *fusedInput) readTokens(b *dataset.RequestBatch, partTokens int) {
 				f.action, f.impression = append(f.action, i), append(f.impression, r)
 			}
 			f.action, f.impression = append(f.action, int32(len(b.PastItem))), append(f.impression, r)
-			part.hi, part.end = int(r)+1, len(f.action)
+			part.hi = int(r) + 1
+			part.end = len(f.action)
 			if part.end-part.first >= partTokens || part.hi == len(b.Item) {
 				f.finishPart(part)
 				part = fusedPart{lo: part.hi, first: part.end, offsetAt: len(f.offset)}
@@ -131,7 +136,9 @@ func (p *rankPass) runTransAct(ctx context.Context, o device.Mat) error {
 
 // runFusedPart writes the outputs of a part's newest actions to o, and its maxima to a.summary.
 func (p *rankPass) runFusedPart(ctx context.Context, o device.Mat, part fusedPart) error {
-	a, f, h := &p.act.tower, &p.in.fused, p.m.what.Width
+	a := &p.act.tower
+	f := &p.in.fused
+	h := p.m.what.Width
 	memory := a.partMemory
 	p.reserveFusedPart(&memory, part.end-part.first, p.hasBackward())
 	p.on.Gather(a.joined, a.x, f.dev.action.Slice(part.first, part.end))                // [J, H]
@@ -152,7 +159,9 @@ func (p *rankPass) runFusedPart(ctx context.Context, o device.Mat, part fusedPar
 // gradient of the candidates' part to p.act.query.
 func (p *rankPass) runTransActBackward(ctx context.Context, do device.Mat) error {
 	n, a, f := &p.m.net.tower, &p.act.tower, &p.in.fused
-	past, h, whole := len(p.in.past), p.m.what.Width, f.parts[0]
+	past := len(p.in.past)
+	h := p.m.what.Width
+	whole := f.parts[0]
 	p.linearBackward(a.dsummary, do.Columns(newestTokens*h, do.Cols), a.summary, n.read) // [R, H]
 	device.Zero(p.on, a.dnorm.Data)
 	p.on.MaxRowsBackward(a.dnorm, a.dsummary, a.best) // [J, H]

@@ -127,12 +127,15 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	}
 	a.options = storedOf(&o.Options)
 	a.options.FoundFormat, a.options.strict = had.FoundFormat, strict
-	a.options.RequestTime, a.options.RequestFormat, a.options.RankCut = had.RequestTime, had.RequestFormat, had.RankCut
+	a.options.RequestTime = had.RequestTime
+	a.options.RequestFormat = had.RequestFormat
+	a.options.RankCut = had.RankCut
 	a.options.RoundVectors = o.RoundVectors || had.RoundVectors
 	if old.Growth != nil { // an exception for one day must not hide the faults of later days
 		a.options.SkipBad, a.options.AllowFuture = had.SkipBad, had.AllowFuture
 	}
-	o.Split, o.Holdout = SplitTime, old.Holdout
+	o.Split = SplitTime
+	o.Holdout = old.Holdout
 	a.AddOptions = o
 	a.Options, err = o.withDefaults()
 	return a, err

@@ -149,7 +149,8 @@ func (w *worker) sortFound(tasks []*task, found [][]Recommendation) error {
 	for k, t := range tasks {
 		for i := range found[k] {
 			item := &found[k][i]
-			item.FoundAt, item.Score = i+1, 0
+			item.FoundAt = i + 1
+			item.Score = 0
 			for l, weight := range w.ranker.weights {
 				item.Score += weight * sigmoid(logits[i*labels+l])
 			}
@@ -179,9 +180,12 @@ func (w *worker) packRequests(tasks []*task, found [][]Recommendation) error {
 	}
 	w.requests.Reset()
 	for k, t := range tasks {
-		q, r := t.query, dataset.Request{TimeMS: t.query.timeMS, UserVectors: users[k]}
+		q := t.query
+		r := dataset.Request{TimeMS: q.timeMS, UserVectors: users[k]}
 		for i := range found[k] {
-			r.Item, r.Surface, r.Labels = append(r.Item, found[k][i].index), append(r.Surface, q.surface), append(r.Labels, 0)
+			r.Item = append(r.Item, found[k][i].index)
+			r.Surface = append(r.Surface, q.surface)
+			r.Labels = append(r.Labels, 0)
 		}
 		r.Counters = w.ranker.counters.AppendRequest(nil, q.user, r.Item, min(q.timeMS, w.asOfMS+1))
 		if w.features == nil {

@@ -304,7 +304,8 @@ func (c *catalogue) readHistory(q *query, r *Request, recalled recall) error {
 		}
 		// While the store fails, any user may be one who has only recent actions.
 		if u, found := c.findUserNumber(r.User); found {
-			q.user, stored = int32(u), c.readUser(u)
+			q.user = int32(u)
+			stored = c.readUser(u)
 		} else if r.Actions == nil && len(recalled.actions) == 0 && !recalled.isMissing {
 			return refuse(http.StatusNotFound, "user %q is not in the data set, and the request has no actions", r.User)
 		}
@@ -354,7 +355,9 @@ func (c *catalogue) appendActions(h dataset.Sequence, actions []addedAction) dat
 	for _, a := range actions {
 		at := cmp.Or(a.timeMS, now)
 		now = max(now, at)
-		h.Item, h.TimeMS, h.Action = append(h.Item, a.item), append(h.TimeMS, at), append(h.Action, a.action)
+		h.Item = append(h.Item, a.item)
+		h.TimeMS = append(h.TimeMS, at)
+		h.Action = append(h.Action, a.action)
 		if len(c.meta.Surfaces) > 0 {
 			h.Surface = append(h.Surface, a.surface)
 		}
