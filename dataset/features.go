@@ -99,18 +99,31 @@ func (e *Encoding) WriteRamps(out, numbers []float32) {
 			out = out[flag+1:]
 			continue
 		}
-		for k := range flag {
-			switch low, high := edges[k], edges[k+1]; {
-			case x <= low:
-				out[k] = -.5
-			case x >= high:
-				out[k] = .5
-			default: // in double precision, because the edges may be further apart than any float32
-				out[k] = float32((float64(x)-float64(low))/(float64(high)-float64(low))) - .5
-			}
-		}
+		writeRampsOf(out[:flag], x, edges)
 		out[flag] = 0
 		out = out[flag+1:]
+	}
+}
+
+// rampEnds has the values of a ramp below and above its edges.
+var rampEnds = [2]float32{-.5, .5}
+
+// writeRampsOf writes the ramps of one number. Its loop compiles without a branch on the number,
+// which a processor could not predict.
+func writeRampsOf(ramps []float32, x float32, edges []float32) {
+	passed := 0
+	for k, high := range edges[1:][:len(ramps)] {
+		end := 0
+		if x >= high {
+			end = 1
+		}
+		ramps[k] = rampEnds[end]
+		passed += end
+	}
+	if passed < len(ramps) && x > edges[passed] {
+		// in double precision, because the edges may be further apart than any float32
+		low, high := float64(edges[passed]), float64(edges[passed+1])
+		ramps[passed] = float32((float64(x)-low)/(high-low)) - .5
 	}
 }
 

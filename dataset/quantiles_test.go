@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"math"
+	"math/rand/v2"
 	"slices"
 	"testing"
 )
@@ -49,6 +50,31 @@ func TestRamps(t *testing.T) {
 		got := slices.Repeat([]float32{9}, e.CountRamps())
 		if e.WriteRamps(got, c.numbers); !slices.Equal(got, c.want) {
 			t.Errorf("%v become %v, want %v", c.numbers, got, c.want)
+		}
+	}
+}
+
+// The judge is the definition of a ramp. Many numbers are equal to an edge.
+func TestRampsOfRandomNumbers(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	draw := func() float32 { return float32(random.IntN(41)-20) / 7 }
+	for range 10_000 {
+		edges := make([]float32, 1+random.IntN(rampsOfNumber+1))
+		for k := range edges {
+			edges[k] = draw()
+		}
+		slices.Sort(edges)
+		edges = slices.Compact(edges)
+		x := draw()
+		want := make([]float32, len(edges))
+		for k := range len(edges) - 1 {
+			low, high := float64(edges[k]), float64(edges[k+1])
+			want[k] = float32(max(0, min((float64(x)-low)/(high-low), 1))) - .5
+		}
+		e := &Encoding{Numbers: []NumberFeature{{Edges: edges}}}
+		got := slices.Repeat([]float32{9}, e.CountRamps())
+		if e.WriteRamps(got, []float32{x}); !slices.Equal(got, want) {
+			t.Fatalf("%v between %v becomes %v, want %v", x, edges, got, want)
 		}
 	}
 }

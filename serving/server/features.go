@@ -55,6 +55,12 @@ func (c *catalogue) readFeatures(q *query, r *Request) error {
 		if q.features[f] != nil {
 			return badRequest("features has %q twice, in other letters: want it once", name)
 		}
+		if f < len(t.encoding.Numbers) {
+			if numbers, ok := parseNumberList(r.Features[name], len(r.Candidates)); ok {
+				q.features[f] = &sentFeature{numbers: numbers, isList: true}
+				continue
+			}
+		}
 		var isList bool
 		values, isList = splitValues(values[:0], r.Features[name])
 		sent, err := t.parseFeature(f, values, isList, r.Candidates)
@@ -125,7 +131,7 @@ func splitValues(values []json.RawMessage, text json.RawMessage) (_ []json.RawMe
 		}
 		return append(values, elements...), true
 	}
-	// Most of a request's bytes are lists of numbers, in which every comma ends a value.
+	// In a list without texts or inner lists, every comma ends a value.
 	start := 0
 	for i, c := range inner {
 		if c == ',' {
@@ -136,35 +142,69 @@ func splitValues(values []json.RawMessage, text json.RawMessage) (_ []json.RawMe
 	return append(values, bytes.TrimSpace(inner[start:])), true
 }
 
-// parseShortDecimal parses a number such as -12.5 with at most 7 digits, several times faster than
+// parseNumberList reads a list of count numbers in one pass, since such lists are most of a
+// request's bytes. It leaves all other values, and the errors, to parseFeature.
+func parseNumberList(text []byte, count int) (numbers []float32, ok bool) {
+	if count == 0 || len(text) < 2 || text[0] != '[' || text[len(text)-1] != ']' {
+		return nil, false
+	}
+	text = text[1 : len(text)-1]
+	numbers = make([]float32, count)
+	start := 0
+	for i := range numbers {
+		if start > len(text) {
+			return nil, false
+		}
+		if start < len(text) && text[start] == ' ' {
+			start++
+		}
+		rest := text[start:]
+		x, length := scanShortDecimal(rest)
+		if length == 0 || length < len(rest) && rest[length] != ',' {
+			value, _, _ := bytes.Cut(rest, []byte(","))
+			length = len(value)
+			if x, ok = parseNumber(bytes.TrimSpace(value)); !ok {
+				return nil, false
+			}
+		}
+		numbers[i] = x
+		start += length + 1
+	}
+	return numbers, start > len(text)
+}
+
+// scanShortDecimal parses a number such as -12.5 with at most 7 digits, several times faster than
 // strconv. Such digits and their power of ten are exact as float32, so one division rounds right.
-func parseShortDecimal(text []byte) (x float32, ok bool) {
-	text, isNegative := bytes.CutPrefix(text, []byte("-"))
+// length is 0 unless the text begins with such a number.
+func scanShortDecimal(text []byte) (x float32, length int) {
+	isNegative := len(text) > 0 && text[0] == '-'
+	if isNegative {
+		length++
+	}
 	digits, whole, scale := 0, 0, 1
-	hasPoint := false
-	for _, c := range text {
-		if c == '.' && !hasPoint {
-			hasPoint = true
-			continue
-		}
-		if c < '0' || c > '9' || digits == 7 {
-			return 0, false
-		}
+	for ; length < len(text) && text[length]-'0' <= 9; length++ {
 		digits++
-		whole = 10*whole + int(c-'0')
-		if hasPoint {
+		whole = 10*whole + int(text[length]-'0')
+	}
+	if length < len(text) && text[length] == '.' {
+		for length++; length < len(text) && text[length]-'0' <= 9; length++ {
+			digits++
+			whole = 10*whole + int(text[length]-'0')
 			scale *= 10
 		}
+	}
+	if digits == 0 || digits > 7 {
+		return 0, 0
 	}
 	x = float32(whole) / float32(scale)
 	if isNegative {
 		x = -x
 	}
-	return x, digits > 0
+	return x, length
 }
 
 func parseNumber(value json.RawMessage) (x float32, ok bool) {
-	if x, ok := parseShortDecimal(value); ok {
+	if x, length := scanShortDecimal(value); length > 0 && length == len(value) {
 		return x, true
 	}
 	switch string(value) {

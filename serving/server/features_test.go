@@ -268,3 +268,31 @@ func TestParseRandomNumbers(t *testing.T) {
 		}
 	}
 }
+
+// The judge is encoding/json, with parseNumber for each value.
+func TestParseRandomNumberLists(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	values := []string{"1", "-0", "12.25", "0.12345678", "-2.5e3", "null", "true", "1e39", `"1,2"`, "[1,2]", `{"a":1,"b":2}`}
+	spaces := []string{"", "", " ", "\n  "}
+	for range 20_000 {
+		var parts []string
+		for range random.IntN(5) {
+			value := values[random.IntN(1+random.IntN(len(values)))]
+			parts = append(parts, spaces[random.IntN(len(spaces))]+value+spaces[random.IntN(len(spaces))])
+		}
+		text := []byte("[" + strings.Join(parts, ",") + "]")
+		count := max(0, len(parts)-1+random.IntN(3))
+		var elements []json.RawMessage
+		noError(t, json.Unmarshal(text, &elements))
+		var want []float32
+		isValid := count > 0 && count == len(elements)
+		for _, element := range elements {
+			x, ok := parseNumber(element)
+			want = append(want, x)
+			isValid = isValid && ok
+		}
+		if got, ok := parseNumberList(text, count); ok != isValid || ok && fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Fatalf("%s for %d candidates is %v, %t; want %v, %t", text, count, got, ok, want, isValid)
+		}
+	}
+}
