@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import time
 from pathlib import Path
 
 import pytest
 
-from ringleader_lane.usercode import accesses
+from ringleader_lane.usercode import accesses, paths
 from ringleader_lane.usercode.accesses import Accesses
 
 
-def read_files(watcher: Accesses, paths: list[Path], size: int) -> None:
-    for path in paths:
+def read_files(watcher: Accesses, files: list[Path], size: int) -> None:
+    for path in files:
         path.write_bytes(bytes(size))
         watcher.began = path.stat().st_ctime_ns + 1
         watcher.record_open(str(path), os.O_RDONLY)
@@ -57,3 +59,28 @@ def test_a_file_is_an_output_if_it_changes_before_its_first_read(tmp_path: Path)
         (tmp_path / name).write_text("new")
         watcher.record_open(str(tmp_path / name), os.O_RDONLY)
     assert watcher.list_outputs() == {str(tmp_path / "cache.json")}
+
+
+def test_a_new_mode_or_link_makes_no_output(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    names = "private.json", "linked.json", "rewritten.json", "copied.json"
+    for name in (*names, "template.json"):
+        (tmp_path / name).write_text("old")
+    newest = (tmp_path / "template.json").stat().st_ctime_ns
+    while time.clock_gettime_ns(accesses.FILE_CLOCK) <= newest:
+        pass  # until the next tick of the files' clock
+    watcher = Accesses()
+    monkeypatch.setattr(paths, "accesses", watcher)
+    monkeypatch.setattr(paths, "seen_paths", {})
+    monkeypatch.chdir(tmp_path)
+    watcher.begin_loading(stores_files=True)
+    with paths.watch_paths():
+        subprocess.run(["cp", "-p", "template.json", "copied.json"], check=True)
+        os.link("linked.json", "link.json")
+        for name in "private.json", "rewritten.json", "copied.json":
+            os.chmod(name, 0o600)
+        subprocess.run(["cp", "template.json", "rewritten.json"], check=True)
+        for name in names:
+            Path(name).read_text()
+    assert {Path(path).name for path in watcher.generated} == {"rewritten.json", "copied.json"}

@@ -72,6 +72,9 @@ class Accesses:
         # Those of read that have changed during the loading, before their first read. Native code
         # and child programs write files without an audit event.
         self.generated: set[str] = set()
+        # Files that were unchanged when the program set their mode or owner, or linked to them.
+        # These calls move a file's ctime, so only its mtime tells of a later change.
+        self.restamped: set[str] = set()
         self.count = 0  # of the paths that add_path has added
         self.kinds = collections.Counter[tuple[str, int]]()
         # The user may edit a file between the program's read and the end of the loading.
@@ -112,10 +115,21 @@ class Accesses:
             return
         if self.is_relative(name):
             self.relative.add(path)
-        if not path.endswith(".py") and self.began <= status.st_ctime_ns <= time.time_ns():
+        if not path.endswith(".py") and self.has_changed(path, status):
             self.generated.add(path)
         elif self.room and self.kinds[classify_path(path)] <= FEW:
             self.remember_content(path)
+
+    def has_changed(self, path: str, status: os.stat_result) -> bool:
+        """Tells whether a file has changed during the loading. `cp -p` and tar keep an old mtime."""
+        changed = status.st_mtime_ns if path in self.restamped else status.st_ctime_ns
+        return self.began <= changed <= time.time_ns()
+
+    def record_restamping(self, name: str) -> None:
+        """Is called before a call that moves a file's ctime and leaves its content alone."""
+        path = make_absolute(name)
+        if path not in self.read and not self.has_changed(path, os.stat(path)):
+            self.add_path(self.restamped, path)
 
     def remember_content(self, path: str) -> None:
         """Gives no file more than a part of the remaining room, so that small ones always fit."""

@@ -19,6 +19,7 @@ from .stored import stored
 MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
 LISTINGS = "os.listdir", "os.scandir"
+RESTAMPINGS = "os.chmod", "os.chown", "os.link", "os.setxattr", "os.removexattr"
 CODE = (".py", ".pyc", ".so")
 KERNEL_FOLDERS = "/proc/", "/sys/"
 SYSTEM_FOLDERS = ("/etc/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
@@ -35,6 +36,8 @@ def watch_paths() -> Iterator[None]:
     def record(event: str, arguments: tuple[Any, ...]) -> None:
         if event == "os.rename":
             record_access("open", os.fsdecode(arguments[1]), os.O_WRONLY)
+        elif event in RESTAMPINGS and isinstance(arguments[0], (str, os.PathLike)):
+            record_access(event, os.fsdecode(arguments[0]), 0)
         elif event in EVENTS and isinstance(arguments[0], (str, os.PathLike)):
             path = os.fsdecode(arguments[0])
             if stored.is_own_access(path):
@@ -99,6 +102,8 @@ def record_access(event: str, path: str, flags: int) -> None:
             accesses.record_open(path, flags)
         elif event in LISTINGS and "<frozen importlib" not in find_caller(2).path:
             accesses.record_listing(path)
+        elif event in RESTAMPINGS:
+            accesses.record_restamping(path)
 
 
 def advise_relative() -> str:
