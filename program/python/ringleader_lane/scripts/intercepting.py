@@ -208,6 +208,11 @@ def describe_fit(trainer: Any, bound: dict[str, Any]) -> Call:
         World.notes.append(
             "trainer gets a compiled module, and the job runs it uncompiled; want its layers compiled"
         )
+    if any(type(callback).__module__.startswith("mlflow.") for callback in trainer.callbacks):
+        World.notes.append(
+            "trainer has a callback of MLflow's autolog, which runs on the workers and so records no "
+            "metrics in the script's run; want Trainer(logger=MLFlowLogger(...))"
+        )
     checkpoint = bound.get("ckpt_path")
     if checkpoint == "last":  # the newest one, if there is any
         checkpoint = find_last_checkpoint(trainer)
