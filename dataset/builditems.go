@@ -264,7 +264,7 @@ func writeReplacedVectors(path string, v Vectors) error {
 }
 
 // collectItemFeatures reads the features that the catalogue supplies. An item that the table of
-// items does not list keeps those of the old data set.
+// items does not list keeps its features from the old data set.
 func (b *rankingBuilder) collectItemFeatures(ctx context.Context) error {
 	r := b.meta.Ranking
 	features := newItemFeatures(r.Features, r.Tables.Items)

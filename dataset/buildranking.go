@@ -34,7 +34,7 @@ type RankingSource struct {
 	// Old is the data set from which the new one grows, after UseKeptRequests, or nil. If it has
 	// requests, they are kept, and so are its encoding and the scales of its counters.
 	Old *Dataset
-	// KeepMS drops the requests before it, and IsErased those of some users.
+	// Requests are dropped if they are before KeepMS, or if IsErased is true for their user.
 	KeepMS   int64
 	IsErased func(user string) bool
 
@@ -69,7 +69,7 @@ type RankingSource struct {
 // RankingSummary says what has become of the impressions.
 type RankingSummary struct {
 	Ranking *Ranking
-	// New impressions are those of EachUser. Repeated ones occur twice in their request, or are in
+	// New impressions come from EachUser. Repeated ones occur twice in their request, or are in
 	// the old data set already. Expired ones are before KeepMS.
 	New, Repeated, NewExpired int64
 	Expired, Erased           int64 // impressions of the old data set

@@ -185,8 +185,8 @@ func (u *userVectors) findStored(ctx context.Context, name, id string, midnight 
 	return refs[k].request(old.meta.Ranking).UserVectors[at:][:v.Dim], nil
 }
 
-// hasSameActions compares actions of the old data set with those of the new one, in which types and
-// surfaces have the same numbers.
+// hasSameActions compares a user's actions in the old and the new data set. Both number their types
+// and surfaces alike.
 func (u *userVectors) hasSameActions(old, now Sequence) bool {
 	isSameItem := func(before, item int32) bool { return u.isSame[before] && u.old.items[before] == item }
 	return slices.EqualFunc(old.Item, now.Item, isSameItem) && slices.Equal(old.TimeMS, now.TimeMS) &&

@@ -176,7 +176,7 @@ const leastDeviation = 1e-4
 //
 // An import of version 2 did not record a coverage, and divided a counter that was constant in
 // training by almost nothing. Its coverage sets these counters to 0, and leaves all others alone.
-// counters returns those of ReadCounters, and is only called for such an import.
+// The function counters is only called for such an import, and returns what ReadCounters does.
 func (d *Dataset) FindCoverage(ctx context.Context, trained *RankerInputs, counters func() (*Counters, error)) (*Coverage, error) {
 	r := d.meta.Ranking
 	isSuspect := func(s Scale) bool { return s.Deviation < 1.001*leastDeviation }

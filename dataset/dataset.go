@@ -89,7 +89,7 @@ type Meta struct {
 	Space  Space   `json:"space,omitempty"` // of the item vectors; Seal computes it for an import
 	Growth *Growth `json:"growth,omitempty"`
 
-	isRankers bool // the users and items are those of Dataset.ForRanker
+	isRankers bool // this view comes from ForRanker, and has its users and items
 }
 
 // File is one file of the data set.

@@ -47,8 +47,8 @@ func (l *LabelLeak) addUser(q *Sequence, shown []Impression) {
 	}
 }
 
-// measureOffset returns how long before an early request the user last acted on its item. times are
-// those of all these actions.
+// measureOffset returns how long before an early request the user last acted on its item. times has
+// an entry for each of the user's actions on that item.
 func measureOffset(times []int64, requestMS int64) (offsetMS int64, isEarly bool) {
 	next, _ := slices.BinarySearch(times, requestMS)
 	if next == 0 || next < len(times) && times[next] < requestMS+dayMS {

@@ -23,10 +23,10 @@ import (
 // model. So the ranker has tables of its own, in the same formats, and Dataset.ForRanker opens them
 // as a data set:
 //
-//   - The users are those of the data set, with the same numbers, and then the visitors. Each group
+//   - The data set's users come first, with the same numbers, and then the visitors. Each group
 //     is in the order of CompareUsers, and begins with its held-out members. The sequences include
 //     the late actions, and may be empty.
-//   - The items are those of the catalogue, with the same numbers, and then all others that were
+//   - The catalogue's items come first, with the same numbers, and then all others that were
 //     shown or acted on. An item that came after the import's cut has only the part of its vector
 //     that does not depend on actions, because those are the ranker's labels.
 type RankerTables struct {
@@ -46,7 +46,7 @@ type RankerTables struct {
 	Outside OutsideRequests `json:"outside"`
 }
 
-// OutsideRequests lists the requests outside a ranker's window. The fields are those of Ranking.
+// OutsideRequests lists the requests outside a ranker's window. Ranking explains the fields.
 type OutsideRequests struct {
 	Impressions int64         `json:"impressions"`
 	Surfaces    []string      `json:"surfaces_vocabulary,omitempty"`
@@ -260,8 +260,8 @@ func (t *RankerTables) validate(m *Meta) error {
 	return nil
 }
 
-// checkRankerTables reads the ranker's tables, and compares them with dataset.json. src and m are
-// those of Dataset.ForRanker.
+// checkRankerTables reads the ranker's tables, and compares them with dataset.json. src and m
+// belong to the view that Dataset.ForRanker returns.
 func checkRankerTables(ctx context.Context, src Source, m *Meta) error {
 	var problems []error
 	for _, f := range m.Files {

@@ -20,7 +20,7 @@ const (
 	ImportedName = "imported.json" // Imported
 	RestoredName = "restored.json" // Restored
 	LogsName     = "logs.json"     // the daily logs that the importer has added
-	HashesName   = "hashes.json"   // of the content of these logs, and of those of impressions
+	HashesName   = "hashes.json"   // content hashes of these logs, and of logs of impressions
 	rankingName  = "ranking.json"  // the Ranking of the kept requests
 )
 

@@ -67,7 +67,7 @@ func (r RequestRef) request(of *Ranking) Request {
 }
 
 // LoadShown loads all requests of the data set or the sample, and the users and items that they
-// name. The numbers of both are those of ForRanker.
+// name. Both are numbered as in ForRanker.
 func (d *Dataset) LoadShown(ctx context.Context) (refs []RequestRef, err error) {
 	d = d.ForRanker()
 	if err := d.loadTexts(ctx); err != nil {

@@ -234,7 +234,7 @@ func (q *Sequence) Past(timeMS int64) int {
 }
 
 // Interests numbers the items' interests in the order of their names. It returns the number of each
-// item's interest, and the names. The items are those of ForRanker.
+// item's interest, and the names. Items are numbered as in ForRanker.
 func (d *Dataset) Interests(ctx context.Context) (of []int32, names []string, err error) {
 	d = d.ForRanker()
 	if err := d.loadTexts(ctx); err != nil {

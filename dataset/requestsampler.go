@@ -76,7 +76,7 @@ func NewRequestSampler(d *Dataset, w job.What) (*RequestSampler, error) {
 }
 
 // NewRequestPacker returns a sampler that is only used for Pack and PackAsOf, so the data set needs
-// no request that trains. coverage is that of the ranker's training, and may be nil.
+// no request that trains. coverage describes the ranker's training, and may be nil.
 func NewRequestPacker(d *Dataset, w job.What, coverage *Coverage) (*RequestSampler, error) {
 	s := &RequestSampler{d: d.ForRanker(), r: d.meta.Ranking, w: w}
 	if err := s.findInputs(); err != nil {

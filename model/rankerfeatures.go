@@ -86,7 +86,7 @@ type ownInput struct {
 	}
 }
 
-// readFeatures encodes the features of a batch. It refuses those of another encoding.
+// readFeatures encodes the features of a batch. It refuses a batch with another encoding.
 func (in *ownInput) readFeatures(b *dataset.RequestBatch, m *Ranker) error {
 	impressions, numbers, categories := len(b.Item), m.sizes.numbers, m.sizes.categories
 	if len(b.Numbers) != impressions*numbers || len(b.Categories) != impressions*categories {

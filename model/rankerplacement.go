@@ -24,8 +24,8 @@ func firstStageOnDevice(p Placement) rankerStage {
 	return stageLookUp
 }
 
-// PlaceInput lets host, a CPU, compute a part of the input in later calls of Scores. params are
-// those of NewScorer. Call it at most once, and close the scorer before host.
+// PlaceInput lets host, a CPU, compute a part of the input in later calls of Scores. Pass the same
+// params as to NewScorer. Call it at most once, and close the scorer before host.
 func (s *Scorer) PlaceInput(host device.Device, params []checkpoints.Tensor, p Placement) error {
 	first := firstStageOnDevice(p)
 	if first == stageLookUp {

@@ -122,7 +122,7 @@ func (p *rankPass) transformer(see attention) *transformer {
 	}
 }
 
-// attentionOf returns the attention of block i, given that of the tower.
+// attentionOf adapts the tower's attention, see, to block i.
 func (p *rankPass) attentionOf(i int, see attention) attention {
 	if p.m.what.Tower == job.TowerTransformer && i == p.m.what.Layers-1 {
 		see.segments.Mutual = false

@@ -26,7 +26,7 @@ const movedWords = "the program runs in the working directory "
 // NamesDirectory reports whether a note says that a program has left its usual working directory.
 func NamesDirectory(note string) bool { return strings.HasPrefix(note, movedWords) }
 
-// readFolders returns those of the job, or of the run that a command continues.
+// readFolders returns the working folders of the job, or of the run that a command continues.
 func (o *Options) readFolders() job.WorkingFolders {
 	if o.Copy != nil {
 		return o.Copy.Record.Folders

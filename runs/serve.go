@@ -48,7 +48,8 @@ type ServeOptions struct {
 	// BlockedItems is a file with the ids of items that no list may have; empty: none.
 	BlockedItems string
 	BlockedUsers string // such a file with users, who count as erased
-	// Clock is that of the ranker. Empty: auto, which is the data's clock unless AsOf is end.
+	// Clock tells the ranker the time of a request. Empty means auto, which is the data's clock
+	// unless AsOf is end.
 	Clock server.Clock
 	// Actions is the URL of a Redis for recent actions, and ActionsPassword a file with its
 	// password. Empty: they take up to ActionsMiB of memory, for which 0 means the default.

@@ -92,7 +92,7 @@ func (o *VectorOptions) writeCopy(ctx context.Context, opener backends.Opener, d
 }
 
 // openForRanker opens the towers that embed the users and items of a ranker. If the data set can
-// keep a copy of the model, they are those of that copy, which it stores in added.
+// keep a copy of the model, it stores that copy in added, and opens the towers from it.
 func (f *fitted) openForRanker(ctx context.Context, dev device.Device, data *dataset.Dataset, added *dataset.Representation) (*model.TowerSet, error) {
 	rankers := data.ForRanker()
 	if rankers == data {

@@ -16,7 +16,7 @@ what:
     past: 100              # the user's last actions before a request
     match: true            # count the past actions that resemble the candidate
     tower: {{printf "%-15s" .Tower}} # network over the past actions: none, mean, transformer or transact
-    mask_hours: 0          # training hides a random time of up to so many hours before a request
+    mask_hours: 0          # training hides up to this many hours of actions before a request
     # width: 32            # of the tower
     # heads: 2             # of its attention; a divisor of the width
     # layers: 2            # of its transformer

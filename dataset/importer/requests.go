@@ -34,7 +34,7 @@ var keyColumns = []string{"user", "time", "item"}
 // readImpressions creates the table impressions, and fills in t. It returns errNoRows or
 // errEmptyFile if there is no row.
 func (db *database) readImpressions(ctx context.Context, o *Options, t *shownTable) error {
-	// The reader keeps its findings in db, where those of the log must stay.
+	// The reader records what it finds in db, and must not overwrite its findings about the log.
 	skipped, format, broken := db.skipped, db.timeFormat, db.brokenLines
 	defer func() { db.skipped, db.timeFormat = skipped, format }()
 	db.skipped, db.timeFormat = nil, cmp.Or(t.timeFormat, format)
@@ -205,7 +205,7 @@ func (db *database) chooseTime(ctx context.Context, o *Options, t *shownTable) (
 	return "time", nil
 }
 
-// listMoreColumns returns the columns that impressions have beside those of an action.
+// listMoreColumns returns the columns that impressions have and actions lack.
 func listMoreColumns(o *Options, t *shownTable, have []column) ([]*optionColumn, error) {
 	const none = "NULL::VARCHAR"
 	request := &optionColumn{as: "r", option: "request-id", text: o.RequestID, otherwise: none, isID: true}

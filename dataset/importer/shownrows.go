@@ -226,7 +226,7 @@ func (u *userRows) finish() ([]dataset.Impression, error) {
 	for i, p := range u.pageOf {
 		if p.lastMS-p.firstMS > dayMS {
 			return nil, fmt.Errorf("some impressions are in requests that last longer than a day, such as %q from %s to %s: "+
-				"want another value in the column request, or that of the option request-id, for each request of a user",
+				"want a different value for each request of a user, in the column request or the one that request-id names",
 				p.id, formatTime(p.firstMS), formatTime(p.lastMS))
 		}
 		x := &shown[i]

@@ -162,8 +162,8 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	return w, w.chooseWindow(ctx, cmp.Or(a.RankCut, a.options.RankCut), lastMS, func() int64 { return max(r.StartMS, r.UntilMS-evaluatedMS) })
 }
 
-// continueWindow gives a writer the window, the labels and the features of the old data set, or
-// those of the options if these are its first impressions. It returns the time of its last one.
+// continueWindow gives a writer the window, the labels and the features of the old data set. If
+// that had no impressions, they come from the options. lastMS is the time of its last impression.
 func (a *addition) continueWindow(ctx context.Context, w *rankingWriter, g *growth) (lastMS int64, err error) {
 	old, r := g.old.Meta(), &w.source.Window
 	if old.Ranking == nil {

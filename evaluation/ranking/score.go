@@ -45,7 +45,7 @@ func (p *Impressions) Score(ctx context.Context, d *dataset.Dataset, what job.Wh
 }
 
 // ScoreForAUC is Score without Scores.ChunkLogits, for a ranker that trains on this data set. It
-// reads no users beyond those of a sample.
+// reads only a sample's users.
 func (p *Impressions) ScoreForAUC(ctx context.Context, d *dataset.Dataset, what job.What, params []checkpoints.Tensor, dev device.Device) (_ *Scores, err error) {
 	s, err := p.openScorer(ctx, d, what, params, dev, p.Meta.Coverage)
 	if err != nil {

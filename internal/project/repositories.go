@@ -310,8 +310,8 @@ func (r *repositories) readState(used []string) (commit string, isDirty bool) {
 // maxArguments is how many paths a command line of git gets.
 const maxArguments = 500
 
-// addQuestions adds a tracked file to those of its clone, and each submodule around it to those of
-// the next clone, which knows its expected commit.
+// addQuestions notes in asked, by clone, which paths to ask git about: the tracked file in its own
+// clone, and each submodule around it in the enclosing clone, which knows its expected commit.
 func (r *repositories) addQuestions(asked map[string]map[string]bool, name string) {
 	if !r.tracked[name] {
 		return

@@ -53,7 +53,7 @@ type PlacementRow struct {
 	Increase *float64 `json:"increase,omitempty"`
 	// Difference is the largest difference of a probability from that of row a, in one request.
 	Difference *float64 `json:"difference,omitempty"`
-	// Launches and Copies to the GPU are those of one request.
+	// Launches and Copies count the kernels and the copies to the GPU of one request.
 	Launches int `json:"launches,omitempty"`
 	Copies   int `json:"copies,omitempty"`
 

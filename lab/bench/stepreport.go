@@ -22,7 +22,7 @@ type StepReport struct {
 	Program    string `json:"program"`
 	Steps      int    `json:"steps"` // that were measured
 
-	// Impressions are those of a ranker's step. Its users are requests, its tokens past actions.
+	// Impressions is set for a ranker, whose Users count requests, and Tokens past actions.
 	Impressions int `json:"impressions,omitempty"`
 
 	StepMedian float64 `json:"step_s_median"`

@@ -2,7 +2,7 @@
 
     make bench-serve-ranker BENCH_RANKER="[--rounds 5] [--dry-run]"
 
-Ringleader's time is that of the whole request. ONNX Runtime has the checkpoint's weights, and gets
+Ringleader is timed for the whole request. ONNX Runtime has the checkpoint's weights, and gets
 random tensors in place of finished inputs. Without --dry-run, the table goes to the manual.
 """
 

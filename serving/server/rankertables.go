@@ -8,8 +8,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
-// A ranker knows more users and items than the retriever, see dataset.RankerTables. Their numbers
-// follow those of the data set. A server with a ranker therefore checks each request against the
+// A ranker knows more users and items than the retriever, see dataset.RankerTables. They are
+// numbered after the data set's. A server with a ranker therefore checks each request against the
 // ranker's tables, and then hides the additional items from the retriever.
 
 // useRankerTables adds the users, the items and the features that only a ranker knows.

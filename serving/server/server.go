@@ -94,7 +94,7 @@ type Options struct {
 	BlockedItems string
 	// BlockedUsers is such a file with users, whom the server treats as erased. Empty: none.
 	BlockedUsers string
-	// Clock is that of the ranker. Empty: DataClock.
+	// Clock tells the ranker the time of a request. Empty means DataClock.
 	Clock Clock
 	// Actions is the URL of a Redis or Valkey that keeps the recent actions, and ActionsPassword
 	// replaces its password, if set. Empty: the server keeps them in ActionsMiB of its memory, for

@@ -21,19 +21,20 @@ import (
 // ChildFlag is the hidden flag of `ringleader devices` whose value RunChild takes.
 const ChildFlag = "check-child"
 
-// task is the work of a child. Without a comparison, it lists the GPUs.
+// task tells a child process what to do: run the comparison, or list the GPUs if it is nil.
 type task struct {
 	Comparison *comparison
 }
 
-// outcome is what a child prints.
+// outcome is a child's answer, which it prints as the last line of its output, in JSON.
 type outcome struct {
 	GPUs  []sentInfo
-	Found string
+	Found string // the result of a comparison, as the report shows it
 	Error *sentError
 }
 
-// sentError is an error of a child, with the causes that the check tells apart.
+// sentError carries an error through JSON. It keeps the text, and whether the error wrapped
+// cuda.ErrUnsupported or cuda.ErrBuild, so that errors.Is still works in the parent.
 type sentError struct {
 	Text                   string
 	IsUnsupported, IsBuild bool
@@ -59,7 +60,8 @@ func (e *sentError) unpack() error {
 	return e
 }
 
-// sentInfo is a cuda.Info in JSON, where these fields hide those of the same names.
+// sentInfo carries a cuda.Info through JSON. Go's errors cannot be encoded, so each of Info's error
+// fields is shadowed by a sentError of the same name.
 type sentInfo struct {
 	cuda.Info
 	Limit, NoLibrary, NoPinning, Problem *sentError
@@ -91,7 +93,7 @@ func newCommand(ctx context.Context, opener backends.Opener, args ...string) (*e
 	return cmd, err
 }
 
-// askChild returns the outcome of a task, and its error.
+// askChild runs a task in a new process. It returns the task's error, or why the process failed.
 func askChild(ctx context.Context, opener backends.Opener, t task) (o outcome, _ error) {
 	text, err := json.Marshal(t)
 	if err != nil {

@@ -18,8 +18,8 @@ var smallPublished = []string{
 }
 
 // checkPublished compares cuBLASLt with our own products on a shard of the published size. The
-// library chooses its algorithms by size, so a small job says little about those of a real one. The
-// CPU would take minutes for this shard.
+// library chooses its algorithms by size, so a small job runs other kernels than a real one. The
+// CPU cannot be the judge here, since it would take minutes for this shard.
 func (c *checker) checkPublished(ctx context.Context) error {
 	data := synth.Options{Users: 128, Items: 20000, Actions: 400, Dim: 256, Holdout: -1, Seed: 1}
 	if c.Small {
@@ -51,7 +51,8 @@ func (c *checker) checkPublished(ctx context.Context) error {
 	return nil
 }
 
-// selectOnePerClass leaves out the GPUs on which cuBLASLt chooses as it does on an earlier one.
+// selectOnePerClass returns the first GPU of each numerics class. cuBLASLt chooses the same
+// algorithms on all GPUs of a class, so checking the others would add nothing.
 func selectOnePerClass(gpus []cuda.Info) (some []cuda.Info) {
 	isTaken := map[string]bool{}
 	for _, g := range gpus {

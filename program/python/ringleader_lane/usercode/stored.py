@@ -157,7 +157,7 @@ class StoredFiles:
             return os.path.isdir(folder)
 
     def is_in_project(self, live: str) -> bool:
-        """Tells whether a folder with stored files lies in the program's folder or repository."""
+        """Tells whether a folder with stored files is inside the program's folder or repository."""
         if Code.folder and is_below(live, Code.folder):
             return True
         return any(is_below(self.folders[live], top) for top in self.list_tops())

@@ -81,7 +81,7 @@ func parseURL(address string) (*redis.Options, error) {
 	return o, nil
 }
 
-// OpenRedis returns the store at a URL, without connecting. A password replaces that of the URL.
+// OpenRedis returns the store at a URL, without connecting. A password overrides the URL's.
 func OpenRedis(address, password string) (*Redis, error) {
 	o, err := parseURL(address)
 	if err != nil {
