@@ -139,6 +139,17 @@ func writeFile(o *Options, text string) string {
 	return path
 }
 
+func TestLongRequestsOutsideTheWindowAreAccepted(t *testing.T) {
+	o := requestOptions(t, shown+"ann,2024-01-01 10:00:00,b,early,0\nbob,2024-01-02 10:00:00,a,r2,0\n")
+	m, err := Import(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := m.Ranking; r.Requests != 3 || r.Impressions != 6 || r.Tables.Outside.Impressions != 3 {
+		t.Errorf("ranking %+v: want 3 requests with 6 impressions, and 3 impressions outside", r)
+	}
+}
+
 func TestImportRequestsRefuses(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()

@@ -143,7 +143,7 @@ func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile
 		}
 		current := c.first
 		endUser := func() error {
-			shown, err := rows.finish()
+			shown, err := rows.finish(&w.source.Window)
 			if err != nil {
 				return err
 			}
@@ -214,13 +214,34 @@ func (u *userRows) addRow(row []driver.Value, features *featureFile) (err error)
 		p.chunk = min(hashName(name), cmp.Or(p.chunk, math.MaxInt64))
 	}
 	u.pageOf = append(u.pageOf, p)
-	u.shown = append(u.shown, dataset.Impression{Item: row[2].(int32), Surface: row[3].(int32), Labels: row[4].(int32)})
+	u.shown = append(u.shown, dataset.Impression{TimeMS: timeMS, Item: row[2].(int32), Surface: row[3].(int32), Labels: row[4].(int32)})
 	u.numbers, u.categories, err = features.appendRow(u.numbers, u.categories, row[7].(int64))
 	return err
 }
 
+// splitLongPages takes the rows outside the window out of each request that lasts longer than a
+// day. They only feed the counters, so they keep their own times and are no reason for an error.
+func (u *userRows) splitLongPages(window *dataset.Ranking) {
+	inside := map[*page]*page{}
+	for i, p := range u.pageOf {
+		if p.lastMS-p.firstMS <= dayMS {
+			continue
+		}
+		timeMS := u.shown[i].TimeMS
+		part := &page{id: p.id, firstMS: timeMS, lastMS: timeMS, chunk: p.chunk}
+		if timeMS >= window.StartMS && timeMS < window.UntilMS {
+			part = cmp.Or(inside[p], part)
+			part.firstMS = min(part.firstMS, timeMS)
+			part.lastMS = max(part.lastMS, timeMS)
+			inside[p] = part
+		}
+		u.pageOf[i] = part
+	}
+}
+
 // finish returns the impressions of the rows so far. They are valid until the next call of addRow.
-func (u *userRows) finish() ([]dataset.Impression, error) {
+func (u *userRows) finish(window *dataset.Ranking) ([]dataset.Impression, error) {
+	u.splitLongPages(window)
 	shown := u.shown
 	numbers, categories := len(u.numbers)/len(shown), len(u.categories)/len(shown)
 	for i, p := range u.pageOf {
