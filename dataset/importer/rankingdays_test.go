@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
@@ -170,6 +171,24 @@ func TestFirstImpressionsOnALaterDay(t *testing.T) {
 }
 
 // A data set of version 2 keeps its requests and its scales, directly and after it has grown.
+func TestFirstImpressionsMustTrain(t *testing.T) {
+	history := pagelog.Write(t, "shown.csv", "user,time,item,click\nann,2024-01-01 10:00:00,a,1\nann,2024-01-02 13:00:00,a,0\n")
+	log := pagelog.Write(t, "log.csv", "user,time,item\nann,2024-01-01 12:00:00,a\nbob,2024-01-02 12:00:00,b\n")
+	o := importer.Options{Sources: []string{log}, Out: filepath.Join(t.TempDir(), "shop"), Cut: importer.CutAtEnd}
+	o.Now = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
+	first := importer.Options{Requests: history, Labels: []string{"click"}}
+	_, addErr := importShop(t, o).add(t, "", importer.AddOptions{Options: first})
+
+	o.Out += "-ranking"
+	o.Requests, o.Labels, o.RankCut = history, first.Labels, importer.CutAtEnd
+	_, importErr := importer.Import(t.Context(), o)
+	for _, err := range []error{addErr, importErr} {
+		if err == nil || !strings.Contains(err.Error(), "no impression for training") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	}
+}
+
 func TestImpressionsAreAddedToAnOlderDataSet(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()

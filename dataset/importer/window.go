@@ -109,6 +109,9 @@ func (w *rankingWriter) checkImport(ctx context.Context) error {
 			return fmt.Errorf("requests: all %d impressions have an unknown %s, such as %q: want the ids of the log", all, c.kind, example)
 		}
 	}
+	if w.o.RankCut == CutAtEnd {
+		return w.checkFirstLabels(ctx)
+	}
 	return nil
 }
 
@@ -159,7 +162,25 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	// By default the evaluation keeps its length, so that the new days train in their turn.
 	r := &w.source.Window
 	evaluatedMS := r.UntilMS - r.CutMS
-	return w, w.chooseWindow(ctx, cmp.Or(a.RankCut, a.options.RankCut), lastMS, func() int64 { return max(r.StartMS, r.UntilMS-evaluatedMS) })
+	err = w.chooseWindow(ctx, cmp.Or(a.RankCut, a.options.RankCut), lastMS, func() int64 { return max(r.StartMS, r.UntilMS-evaluatedMS) })
+	if err == nil && g.old.Meta().Ranking == nil {
+		err = w.checkFirstLabels(ctx)
+	}
+	return w, err
+}
+
+// checkFirstLabels refuses the first impressions of a data set if none that trains has a label. All
+// later days would keep an encoding and scales that were fitted on next to nothing.
+func (w *rankingWriter) checkFirstLabels(ctx context.Context) error {
+	r := &w.source.Window
+	var hasLabel bool
+	query := fmt.Sprintf("SELECT EXISTS (FROM impressions WHERE l <> 0 AND t >= %d AND t < %d)", r.StartMS, r.CutMS)
+	if err := w.db.queryRow(ctx, query, &hasLabel); err != nil || hasLabel {
+		return err
+	}
+	return fmt.Errorf("requests: no impression for training, from %s to %s, has a label, and the first impressions fix how all later rankers "+
+		"read features and counters: want them together with those of later days, or an import with an earlier cut",
+		formatTime(r.StartMS), formatTime(r.CutMS))
 }
 
 // continueWindow gives a writer the window, the labels and the features of the old data set. If
