@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import lightning.pytorch as pl
 import pytest
 import test_huggingface as hf
 from test_gathering import TWO, write_trainer
 from test_lightning import BASE
 from trainerjobs import Run, list_notes
 
-from ringleader_lane.scripts.intercepting import ASSIGNABLE, describe_fit
 from ringleader_lane.usercode.world import World
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -105,6 +103,10 @@ def test_the_first_batch_of_a_process_generates_as_much_as_later_ones() -> None:
 
 @pytest.mark.parametrize("module", ["mlflow.pytorch._lightning_autolog", "mlflow_helpers"])
 def test_autolog_gets_advice(module: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    import lightning.pytorch as pl
+
+    from ringleader_lane.scripts.intercepting import ASSIGNABLE, describe_fit
+
     monkeypatch.setattr(World, "notes", [])
     callback = type("Callback", (pl.Callback,), {"__module__": module})()
     trainer = pl.Trainer(accelerator="cpu", logger=False, callbacks=[callback])
