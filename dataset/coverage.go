@@ -18,16 +18,30 @@ import (
 // A data set has the coverage of its own training impressions, and a checkpoint keeps it. An older
 // ranker is so protected on later days too, when the data set covers more than the ranker has seen.
 type Coverage struct {
-	// Counters has the least and the greatest value of each scaled counter.
+	// Counters has the least and the greatest value of each scaled counter, after softenCounter.
 	Counters [][2]float32 `json:"counters"`
 	// a bit for each number that was missing
 	Missing []byte `json:"missing_numbers,omitempty"`
 	// a bit for each row of Encoding.RowOffsets
 	Rows []byte `json:"category_rows,omitempty"`
+
+	isOfVersion2 bool // the ranker has trained on counters that softenCounter has not changed
 }
 
-// counterLimit is the largest scaled counter that a ranker reads, in standard deviations.
-const counterLimit = 8
+// counterKnee is the scaled counter, in standard deviations, beyond which softenCounter acts.
+const counterKnee = 8
+
+// softenCounter lets a scaled counter grow beyond the knee only as a square root. The first
+// impressions fix the scales, so the counts of later weeks can be dozens of deviations away. They
+// must not swamp the network, and a ranker that trains on them must still tell them apart.
+func softenCounter(x float32) float32 {
+	beyond := math.Abs(float64(x)) - counterKnee
+	if beyond <= 0 {
+		return x
+	}
+	softened := counterKnee + math.Sqrt(beyond+.25) - .5 // with a slope of 1 at the knee
+	return float32(math.Copysign(softened, float64(x)))
+}
 
 // coverageTally collects the Coverage of requests.
 type coverageTally struct {
@@ -40,10 +54,10 @@ type coverageTally struct {
 func (t *coverageTally) addRequest(r *Request) {
 	n := len(r.Counters) / len(r.Item)
 	if t.counters == nil {
-		t.counters = slices.Repeat([][2]float32{{counterLimit, -counterLimit}}, n)
+		t.counters = slices.Repeat([][2]float32{{math.MaxFloat32, -math.MaxFloat32}}, n)
 	}
 	for i, x := range r.Counters {
-		x = max(-counterLimit, min(x, counterLimit))
+		x = softenCounter(x)
 		span := &t.counters[i%n]
 		span[0] = min(span[0], x)
 		span[1] = max(span[1], x)
@@ -95,6 +109,9 @@ func (p *Packer) Add(b *RequestBatch, number int, r *Request, q *Sequence, maskM
 	}
 	counters := b.Counters[len(b.Counters)-len(r.Counters):]
 	for i, x := range counters {
+		if !p.coverage.isOfVersion2 {
+			x = softenCounter(x)
+		}
 		span := p.coverage.Counters[i%len(p.coverage.Counters)]
 		counters[i] = max(span[0], min(x, span[1]))
 	}
@@ -207,7 +224,7 @@ func (d *Dataset) FindCoverage(ctx context.Context, trained *RankerInputs, count
 		}
 		return nil
 	})
-	coverage := &Coverage{Counters: make([][2]float32, len(r.Counters))}
+	coverage := &Coverage{Counters: make([][2]float32, len(r.Counters)), isOfVersion2: true}
 	for i, s := range r.Scales {
 		if varies[i] || !isSuspect(s) {
 			coverage.Counters[i] = [2]float32{-math.MaxFloat32, math.MaxFloat32}
