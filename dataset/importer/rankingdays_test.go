@@ -4,10 +4,12 @@ package importer_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -96,8 +98,13 @@ func TestErasuresAndKeptDaysApplyToImpressions(t *testing.T) {
 	})
 	expectRows(t, s.Dataset, kept)
 	s.expectNote(t, "of erased users")
+	meta, err := json.Marshal(s.Meta())
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, id := range []string{customer, visitor, "v1-31"} {
-		if _, found := s.ForRanker().FindUser(id); found || strings.Contains(fmt.Sprint(s.Meta()), id) {
+		asWord := regexp.MustCompile(`\b` + id + `\b`) // a digest may contain the same characters
+		if _, found := s.ForRanker().FindUser(id); found || asWord.Match(meta) {
 			t.Errorf("the data set still knows %s", id)
 		}
 	}

@@ -150,6 +150,15 @@ func TestLongRequestsOutsideTheWindowAreAccepted(t *testing.T) {
 	}
 }
 
+func TestLongRequestsOfVisitorsAreAccepted(t *testing.T) {
+	lines := strings.Split(strings.NewReplacer("r1", "1", "r3", "1").Replace(shown), "\n")[1:]
+	guest := strings.NewReplacer("ann,", "guest,").Replace(strings.Join(lines, "\n"))
+	o := requestOptions(t, shown+guest)
+	if _, err := Import(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestImportRequestsRefuses(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()

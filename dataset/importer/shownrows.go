@@ -141,9 +141,13 @@ func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile
 		if err != nil {
 			return err
 		}
+		windows, err := w.listWindows(ctx, between, len(ids))
+		if err != nil {
+			return err
+		}
 		current := c.first
 		endUser := func() error {
-			shown, err := rows.finish(&w.source.Window)
+			shown, err := rows.finish(windows[current-c.first])
 			if err != nil {
 				return err
 			}
@@ -166,6 +170,26 @@ func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile
 		}
 	}
 	return nil
+}
+
+// listWindows returns, for each user of a chunk, the window in which a request must not last longer
+// than a day. It is empty for a user without actions, whose rows an import has always accepted.
+func (w *rankingWriter) listWindows(ctx context.Context, between string, count int) ([]*dataset.Ranking, error) {
+	if w.source.Old != nil {
+		return slices.Repeat([]*dataset.Ranking{&w.source.Window}, count), nil
+	}
+	var windows []*dataset.Ranking
+	query := "SELECT id IN (SELECT id FROM users) FROM shown_users WHERE idx " + between + " ORDER BY idx"
+	none := &dataset.Ranking{}
+	err := w.db.queryValues(ctx, query, func(row []driver.Value) error {
+		if hasActions := row[0].(bool); hasActions {
+			windows = append(windows, &w.source.Window)
+		} else {
+			windows = append(windows, none)
+		}
+		return nil
+	})
+	return windows, err
 }
 
 // userRows turns the rows of one user into impressions. Rows with the same id of a request belong
@@ -220,7 +244,7 @@ func (u *userRows) addRow(row []driver.Value, features *featureFile) (err error)
 }
 
 // splitLongPages takes the rows outside the window out of each request that lasts longer than a
-// day. They only feed the counters, so they keep their own times and are no reason for an error.
+// day. They keep their own times, and are no reason for an error.
 func (u *userRows) splitLongPages(window *dataset.Ranking) {
 	inside := map[*page]*page{}
 	for i, p := range u.pageOf {
