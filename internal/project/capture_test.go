@@ -58,6 +58,17 @@ func TestWhichFilesAreStored(t *testing.T) {
 	}
 }
 
+func TestSkipFlagsOfAnotherCloneCount(t *testing.T) {
+	const library = "mkdir lib; cd lib; touch net.py keys.py; git init -q; git add .; git update-index --skip-worktree keys.py"
+	for _, own := range []string{"", "git init -q;"} {
+		l := describeLoading(t, own+library, "lib/net.py", "lib/keys.py")
+		got, warnings := Capture(l)
+		if stored := strings.Join(got.Files().listNames(), " "); stored != "lib/net.py train.py" || got.Compared[l.Modules[1]] == "" || len(warnings) != 1 {
+			t.Errorf("after %q: stored %q, compared %q, warnings %q", own, stored, got.Compared, warnings)
+		}
+	}
+}
+
 func TestDataLeavesRoomForConfiguration(t *testing.T) {
 	slowtest.Mark(t)
 	l := describeLoading(t, "mkdir data; touch z.json z.py", "z.json", "z.py")

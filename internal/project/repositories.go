@@ -43,19 +43,32 @@ func newRepositories(main string) *repositories {
 	if !r.own.isClone {
 		return r
 	}
-	var list string
-	list, r.own.refusal = runGit(r.own.top, "ls-files", "-z", "-v", "--recurse-submodules")
-	for entry := range strings.SplitSeq(list, "\x00") {
-		tag, name, _ := strings.Cut(entry, " ")
-		r.tracked[path.Join(r.own.top, name)] = name != ""
-		if tag == "S" || tag != strings.ToUpper(tag) { // skip-worktree, or assume-unchanged
-			r.withheld[path.Join(r.own.top, name)] = true
-		}
+	var names []string
+	names, r.own.refusal = r.readIndex(r.own.top)
+	for _, name := range names {
+		r.tracked[name] = true
 	}
 	return r
 }
 
-// findWithheld prepares isWithheld for some files, with one call for each clone.
+// readIndex returns the files that a clone tracks, and withholds those with a skip flag.
+func (r *repositories) readIndex(top string) (names []string, _ error) {
+	list, err := runGit(top, "ls-files", "-z", "-v", "--recurse-submodules")
+	for entry := range strings.SplitSeq(list, "\x00") {
+		tag, name, _ := strings.Cut(entry, " ")
+		if name == "" {
+			continue
+		}
+		name = path.Join(top, name)
+		names = append(names, name)
+		if tag == "S" || tag != strings.ToUpper(tag) { // skip-worktree, or assume-unchanged
+			r.withheld[name] = true
+		}
+	}
+	return names, err
+}
+
+// findWithheld prepares isWithheld for some files, with a call or two for each clone.
 func (r *repositories) findWithheld(names []string) {
 	asked := map[*repository][]string{}
 	for _, name := range names {
@@ -66,7 +79,11 @@ func (r *repositories) findWithheld(names []string) {
 		}
 	}
 	for repo, ways := range asked {
-		if err := findFiltered(r.withheld, repo.top, ways); err != nil {
+		err := findFiltered(r.withheld, repo.top, ways)
+		if err == nil && repo != r.own { // such as that of an editable package
+			_, err = r.readIndex(repo.top)
+		}
+		if err != nil {
 			for _, way := range ways {
 				r.withheld[way] = true
 			}
