@@ -19,12 +19,15 @@ def supply(function):
     return functools.wraps(function)(lambda params, batch: function(params, batch, "supplied"))
 def add(function):
     return functools.wraps(function)(lambda *a, **k: function(*a, config="added", **k))
+def fill(function):
+    return functools.wraps(function)(lambda *a, **k: function(*a, **{"config": "filled", **k}))
 def forward(function):
     return functools.wraps(function)(lambda *arguments, **keywords: function(*arguments, **keywords))
 `
 	for definition, expected := range map[string]int{
 		`def gradient(p, b, config): return check(p, b, config, {"examples": 10})`:                   job.ConfigVersion,
 		"@forward\n" + `def gradient(p, b, *, config): return check(p, b, config, {"examples": 10})`: job.ConfigVersion,
+		"@fill\n" + `def gradient(p, b, config): return check(p, b, config, "filled")`:               job.ConfigVersion,
 		"@add\n" + `def gradient(p, b, config): return check(p, b, config, "added")`:                 job.ConfigVersion,
 		`def gradient(p, b, config=7): return check(p, b, config, 7)`:                                0,
 		`def gradient(p, b, **config): return check(p, b, config, {})`:                               0,

@@ -25,7 +25,7 @@ OF_EPOCHS = ("epoch", "steps_per_epoch")
 OPTIONAL = ("step", "steps", *OF_EPOCHS, "key", "outputs", "is_main", "metrics", "config")
 # These may ask for the config. The functions that build something always get it.
 WITH_CONFIG = ("loss", "encode", "joint_loss", "gradient", "update")
-SECOND_CONFIG = re.compile(r"got multiple values for (keyword )?argument 'config'")
+MISSING_CONFIG = re.compile(r"missing .*argument.*'config'")
 
 # These parameters get their value also if they have a default. Other parameters with a default keep
 # it: steps=50 in loss may be the steps of a diffusion.
@@ -61,6 +61,7 @@ class Functions:
         self.validates = False  # the job has what.validate
         self.metrics: dict[str, float] | None = None  # of the validation before the next update
         self.wanted: dict[str, list[str]] = {}  # by function
+        self.unsupplied: set[str] = set()  # decorated functions that have missed their config
 
     def has(self, name: str) -> bool:
         return callable(getattr(self.owner, name, None))
@@ -103,13 +104,17 @@ class Functions:
         if name not in self.wanted:
             self.wanted[name] = list_optional(name, function, len(arguments), self.validates)
         options = {n: self.offer(n, name) for n in self.wanted[name]}
+        # A decorator's own config comes first, and only a call shows whether it has one.
+        defers = "config" in options and is_decorated(function) and name not in self.unsupplied
+        if defers:
+            del options["config"]
         try:
             answer = function(*arguments, **options)
         except TypeError as error:
-            if "config" not in options or not is_supplied_twice(function, error):
+            if not defers or not MISSING_CONFIG.search(str(error)):
                 raise
-            del options["config"]
-            answer = function(*arguments, **options)
+            self.unsupplied.add(name)
+            answer = function(*arguments, **options, config=self.config)
         if os.getpid() != process:
             os._exit(0)  # a copy that the program has made of itself
         return answer
@@ -180,9 +185,8 @@ def takes_config(function: Callable[..., Any], parameter: inspect.Parameter) -> 
     return True
 
 
-def is_supplied_twice(function: Callable[..., Any], error: TypeError) -> bool:
-    """Tells whether a decorator has forwarded the config, and also added one of its own."""
-    return hasattr(function, "__wrapped__") and bool(SECOND_CONFIG.search(str(error)))
+def is_decorated(function: Callable[..., Any]) -> bool:
+    return hasattr(function, "__wrapped__")
 
 
 class Gathered(NamedTuple):
