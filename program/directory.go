@@ -26,6 +26,12 @@ const movedWords = "the program runs in the working directory "
 // NamesDirectory reports whether a note says that a program has left its usual working directory.
 func NamesDirectory(note string) bool { return strings.HasPrefix(note, movedWords) }
 
+// lacksPermission reports whether a program has failed as in a folder that it may not write.
+func lacksPermission(err error) bool {
+	text := err.Error()
+	return strings.Contains(text, "Permission denied") || strings.Contains(text, "Read-only file system")
+}
+
 // readFolders returns the working folders of the job, or of the run that a command continues.
 func (o *Options) readFolders() job.WorkingFolders {
 	if o.Copy != nil {
@@ -38,7 +44,7 @@ func (o *Options) readFolders() job.WorkingFolders {
 // note if the directory has changed.
 func (l loader) prepareFiles(ctx context.Context) (note string, _ error) {
 	o := l.options
-	if recorded := o.readFolders(); recorded.Paths != "" {
+	if recorded := o.readFolders(); recorded.Paths != "" && !o.keepsDirectory {
 		folders := []string{recorded.Opened, recorded.Resumed}
 		if isCommand := o.Job == ""; isCommand {
 			here, _ := os.Getwd() // a removed one has no files

@@ -36,6 +36,12 @@ func openProgram(ctx context.Context, o *Options) (*pyproc.Process, Description,
 			patient.isApart = true
 			return openProgram(ctx, &patient)
 		}
+		if d.moved != "" && lacksPermission(err) { // the program may fetch its missing files itself
+			patient.keepsDirectory = true
+			if opener, d, first, again := openProgram(ctx, &patient); again == nil {
+				return opener, d, first, nil
+			}
+		}
 		return nil, d, nil, err
 	}
 	return opener, d, first, nil
@@ -100,6 +106,7 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 	if err != nil {
 		return d, nil, err
 	}
+	defer func() { d.moved = moved }() // also after an error
 	if err = l.loadData(ctx, &d); err != nil {
 		return d, nil, err
 	}
@@ -132,7 +139,6 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 		return d, nil, err
 	}
 	d.uncompiled = left.Uncompiled
-	d.moved = moved
 	if s := d.stream; s != nil {
 		d.DataSample, s.record.Statistics = s.record.Sample, d.Statistics
 		if o.Advise {
