@@ -79,9 +79,25 @@ func (g *growth) eraseUsers(ctx context.Context, ids []string) (unknown []string
 	if g.keptFirstMS > g.keptLastMS {
 		return nil, fmt.Errorf("erase-users: the list names all %d users of the data set: want at least one to remain", g.old.Users())
 	}
+	err = g.eachRankersUserID(ctx, func(id string) error {
+		delete(unseen, spelling.HashID(id, anySpelling))
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
 	g.say("erased", "%d ids listed, and %d actions of the data set removed; %d ids are unknown, and their later rows are left out too",
 		len(ids), g.erasedActions, len(unseen))
 	return slices.Sorted(maps.Values(unseen)), nil
+}
+
+// eachRankersUserID calls use for the users in the old data set's tables for a ranker, if it has
+// any. Only those tables have the visitors who have impressions and no action.
+func (g *growth) eachRankersUserID(ctx context.Context, use func(id string) error) error {
+	if rankers := g.old.ForRanker(); rankers != g.old {
+		return rankers.EachUserID(ctx, use)
+	}
+	return nil
 }
 
 // idsAtATime is the number of ids in one SQL statement.

@@ -58,7 +58,7 @@ func (a *addition) eraseListedUsers(ctx context.Context, g *growth) error {
 	for _, late := range g.pool.actions {
 		known.add(late.user)
 	}
-	err := g.old.EachUserID(ctx, func(id string) error {
+	err := g.old.ForRanker().EachUserID(ctx, func(id string) error {
 		known.add(id)
 		return nil
 	})

@@ -92,6 +92,7 @@ func TestErasuresAndKeptDaysApplyToImpressions(t *testing.T) {
 	const customer, visitor = "c17", "v5-41"
 	erase := importer.AddOptions{EraseUsers: pagelog.Write(t, "erased.txt", customer+"\n"+visitor+"\n")}
 	s := importFirstDays(t).mustAddPages(t, nil, erase)
+	s.expectNote(t, "; 0 ids are unknown")
 	s = s.mustAddPages(t, pagelog.SelectDays(pageRows, 5, 12), importer.AddOptions{KeepDays: 6.5})
 	kept := slices.DeleteFunc(slices.Clone(pageRows), func(r pagelog.Row) bool {
 		return r.User == customer || r.User == visitor || r.TimeMS <= s.Meta().LastMS-13*pagelog.DayMS/2
