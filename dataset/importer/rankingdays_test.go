@@ -178,6 +178,14 @@ func TestFirstImpressionsOnALaterDay(t *testing.T) {
 	}
 }
 
+func TestFeaturesOfAnEmptyTableOfImpressionsAreReported(t *testing.T) {
+	t.Parallel()
+	o := pageOptions(t, pagelog.SelectDays(pageRows, 0, 4))
+	o.Requests, o.Cut = "", importer.CutAtEnd
+	empty := importer.Options{Requests: pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(nil)), Labels: o.Labels, Numbers: o.Numbers}
+	importShop(t, o).mustAdd(t, "", importer.AddOptions{Options: empty}).expectNote(t, "are not stored")
+}
+
 // A data set of version 2 keeps its requests and its scales, directly and after it has grown.
 func TestFirstImpressionsMustTrain(t *testing.T) {
 	history := pagelog.Write(t, "shown.csv", "user,time,item,click\nann,2024-01-01 10:00:00,a,1\nann,2024-01-02 13:00:00,a,0\n")

@@ -145,8 +145,15 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 		}
 		w.table.sources = append(logs, w.table.sources...)
 	}
-	if err := w.readTables(ctx, g.isErased); err != nil || !hasTables && !w.hasRows {
+	if err := w.readTables(ctx, g.isErased); err != nil {
 		return nil, err
+	}
+	if !hasTables && !w.hasRows {
+		if a.old.Ranking == nil {
+			g.say("warning", "there is no impression, so the options labels, numbers and categories are not stored; "+
+				"repeat them with the first impressions")
+		}
+		return nil, nil
 	}
 	if was := g.old.Meta().Ranking; was != nil && was.Tables == nil {
 		g.say("warning", "the data set's earlier impressions lack those of visitors without an action, and of later items, "+
