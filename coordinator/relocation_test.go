@@ -74,6 +74,45 @@ func TestStoresMove(t *testing.T) {
 	})
 }
 
+// TestKeyOfWorkerOpenedJobFollowsMove repeats a submission with the new places.
+func TestKeyOfWorkerOpenedJobFollowsMove(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		ctx, leader := t.Context(), c.waitForLeader()
+		c.waitFor("the version", func() bool { return leader.hasAgreedOn(release.Relocations) })
+		const from, to = "s3://old", "s3://new"
+		submit := func(root, run string, seed uint64) (*rpcpb.SubmitJobResponse, error) {
+			spec := newSpec(t, func(s *job.Spec) {
+				s.What.DataDigest, s.What.Seed, s.How.Store = "", seed, root+"/store"
+				workerRange(2, 2)(s) // so the job does not begin
+			})
+			return c.tool.SubmitOnce(ctx, &rpcpb.SubmitJobRequest{Key: "k", Spec: spec, ResumeUrl: root + run, Unpinned: true})
+		}
+		first, err := submit(from, "/run", 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		id, w := first.Job.Id, c.startWorker("w1")
+		waitForMessage(w, (*rpcpb.AttachResponse).GetPrepare)
+		pinned := &rpcpb.Prepared{JobId: id, DataDigest: strings.Repeat("ab", 32), ResumeUrl: from + "/run/step-7", ResumeStep: 7}
+		w.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Prepared{Prepared: pinned}})
+		c.waitFor("the pin", func() bool { return !state.WaitsForPin(leader.fsm.View().Job(id)) })
+		plan, err := c.tool.PlanRelocation(ctx, from, to)
+		if err == nil {
+			err = c.tool.RelocateJobs(ctx, from, to, plan)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if again, err := submit(to, "/run", 1); err != nil || !again.Existed || again.Job.Id != id {
+			t.Errorf("the same request: %v, %v; want job %s", again, err, id)
+		}
+		_, err = submit(to, "/run", 2)
+		c.wantCode("another seed", codes.AlreadyExists, err)
+		_, err = submit(to, "/other", 1)
+		c.wantCode("another run", codes.AlreadyExists, err)
+	})
+}
+
 // TestSubmissionSharesAsAMoveWould submits a job to a store that an earlier job has claimed.
 func TestSubmissionSharesAsAMoveWould(t *testing.T) {
 	testDeletion(t, 1, 0, func(t *testing.T, c *storesCluster) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/pins"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
@@ -64,6 +65,10 @@ func (n *submission) reopens(old *logpb.Job) bool {
 // differ only in who has opened the job: the submitter for one, and a worker for the other.
 func alignRepeat(c *logpb.JobSubmitted, spec job.Spec, old *logpb.Job) {
 	first, err := job.FromCanonical(old.Spec) // an archived job has none
+	if err == nil && c.Demand.Unpinned && repeatsMovedResume(old, c) && completes(first, spec) {
+		c.Spec, c.ResumeUrl, c.ResumeStep = old.Spec, old.ResumeUrl, old.ResumeStep
+		return
+	}
 	byWorker := old.Demand.Unpinned || old.Request != nil
 	if err != nil || byWorker == c.Demand.Unpinned {
 		return
@@ -78,6 +83,19 @@ func alignRepeat(c *logpb.JobSubmitted, spec job.Spec, old *logpb.Job) {
 		!byWorker && completes(first, spec) && isOfRun(old.ResumeUrl, c.ResumeUrl):
 		c.Spec, c.ResumeUrl, c.ResumeStep = old.Spec, old.ResumeUrl, old.ResumeStep
 	}
+}
+
+// repeatsMovedResume reports whether a job has moved since a worker opened it, and a submission
+// resumes what its request did. The request's spec is only a hash, which no move can update.
+func repeatsMovedResume(old *logpb.Job, c *logpb.JobSubmitted) bool {
+	if old.Request == nil || len(old.Moves) == 0 {
+		return false
+	}
+	resume := old.Request.ResumeUrl
+	for _, move := range old.Moves {
+		resume = state.MoveURL(resume, move)
+	}
+	return place.Of(resume) == place.Of(c.ResumeUrl)
 }
 
 // completes reports whether opening a job may have turned its unpinned spec into the pinned one.
