@@ -121,7 +121,9 @@ def update(model, parts):
 			t.Fatalf("%s: tensors %v, and %q are lacking", name, tensors, lacking)
 		}
 		var file, download bytes.Buffer
-		noError(t, checkpoints.WriteTensors(&file, tensors))
+		manifest, _, err := checkpoints.ReadManifest(t.Context(), store, dir)
+		noError(t, err)
+		noError(t, checkpoints.WriteModel(&file, manifest.Provenance(), tensors))
 		model, err := checkpoints.OpenModelFile(t.Context(), store, dir)
 		noError(t, err)
 		if noError(t, model.Copy(t.Context(), &download)); !bytes.Equal(file.Bytes(), download.Bytes()) {
