@@ -82,7 +82,7 @@ func TestWhichFilesEndCurves(t *testing.T) {
 }
 
 // TestAfterAFileWithoutANonce: version 0.12 has stored the steps 1 to 4 under the run's number. If
-// that was before the run began, they are those of an attempt that left no checkpoint. If it was
+// that was before the run began, they belong to an attempt that left no checkpoint. If it was
 // later, they are the run's own, and the worker that now stores step 1 was suspended.
 func TestAfterAFileWithoutANonce(t *testing.T) {
 	for when, want := range map[time.Duration][]float64{-time.Hour: {9}, time.Hour: {9, 2, 3, 4}} {

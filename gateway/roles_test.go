@@ -61,7 +61,7 @@ func (s *site) submitPrivateJob(token identity.Secret) string {
 // gets new jobs for each role.
 var roleViews = []struct {
 	route  string // as it is registered
-	path   string // empty: that of the route
+	path   string // if empty, the path in the route is used
 	body   string
 	events int // the number of events to read, if the answer does not end
 	want   string
