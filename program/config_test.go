@@ -1,6 +1,7 @@
 package program
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
@@ -25,18 +26,23 @@ def forward(function):
     return functools.wraps(function)(lambda *arguments, **keywords: function(*arguments, **keywords))
 `
 	for definition, expected := range map[string]int{
-		`def gradient(p, b, config): return check(p, b, config, {"examples": 10})`:                   job.ConfigVersion,
-		"@forward\n" + `def gradient(p, b, *, config): return check(p, b, config, {"examples": 10})`: job.ConfigVersion,
-		"@fill\n" + `def gradient(p, b, config): return check(p, b, config, "filled")`:               job.ConfigVersion,
-		"@add\n" + `def gradient(p, b, config): return check(p, b, config, "added")`:                 job.ConfigVersion,
-		`def gradient(p, b, config=7): return check(p, b, config, 7)`:                                0,
-		`def gradient(p, b, **config): return check(p, b, config, {})`:                               0,
-		"@supply\n" + `def gradient(p, b, config): return check(p, b, config, "supplied")`:           0,
+		`def gradient(p, b, config): return check(p, b, config, {"examples": 10})`:         job.ConfigVersion,
+		`def gradient(p, b, *, config): return check(p, b, config, {"examples": 10})`:      job.ConfigVersion,
+		"@fill\n" + `def gradient(p, b, config): return check(p, b, config, "filled")`:     0,
+		"@add\n" + `def gradient(p, b, config): return check(p, b, config, "added")`:       0,
+		`def gradient(p, b, config=7): return check(p, b, config, 7)`:                      0,
+		`def gradient(p, b, **config): return check(p, b, config, {})`:                     0,
+		"@supply\n" + `def gradient(p, b, config): return check(p, b, config, "supplied")`: 0,
 	} {
 		p := open(t, optionsFor(pythontest.NumPy(t), regression+helpers+definition))
 		if version := p.GradientVersion(""); version != expected {
 			t.Errorf("%s: gradient version %d, expected %d", definition, version, expected)
 		}
+	}
+	hidden := "@forward\ndef gradient(p, b, config): return plain(p, b)"
+	_, err := Open(t.Context(), optionsFor(pythontest.NumPy(t), regression+helpers+hidden))
+	if err == nil || !strings.Contains(err.Error(), "want a plain function gradient that passes config") {
+		t.Errorf("a config behind an unknown decorator: %v", err)
 	}
 }
 
@@ -44,6 +50,8 @@ func TestLossAndUpdateMayAskForTheConfig(t *testing.T) {
 	slowtest.Mark(t)
 	s := newStudio(t, pythontest.Torch(t))
 	o := s.recipeOptions(readProgram(t, "base") + `
+@torch.enable_grad()
+@torch.compile(backend="eager")
 def loss(model, batch, config):
     return config["weight"] * model(batch).square().sum()
 def optimizer(model, config):

@@ -25,6 +25,8 @@ OF_EPOCHS = ("epoch", "steps_per_epoch")
 OPTIONAL = ("step", "steps", *OF_EPOCHS, "key", "outputs", "is_main", "metrics", "config")
 # These may ask for the config. The functions that build something always get it.
 WITH_CONFIG = ("loss", "encode", "joint_loss", "gradient", "update")
+# The decorators of these packages pass their arguments on, and never supply a config themselves.
+FORWARDING = ("torch", "jax", "jaxlib")
 MISSING_CONFIG = re.compile(r"missing .*argument.*'config'")
 
 # These parameters get their value also if they have a default. Other parameters with a default keep
@@ -61,7 +63,6 @@ class Functions:
         self.validates = False  # the job has what.validate
         self.metrics: dict[str, float] | None = None  # of the validation before the next update
         self.wanted: dict[str, list[str]] = {}  # by function
-        self.unsupplied: set[str] = set()  # decorated functions that have missed their config
 
     def has(self, name: str) -> bool:
         return callable(getattr(self.owner, name, None))
@@ -104,17 +105,16 @@ class Functions:
         if name not in self.wanted:
             self.wanted[name] = list_optional(name, function, len(arguments), self.validates)
         options = {n: self.offer(n, name) for n in self.wanted[name]}
-        # A decorator's own config comes first, and only a call shows whether it has one.
-        defers = "config" in options and is_decorated(function) and name not in self.unsupplied
-        if defers:
-            del options["config"]
         try:
             answer = function(*arguments, **options)
         except TypeError as error:
-            if not defers or not MISSING_CONFIG.search(str(error)):
-                raise
-            self.unsupplied.add(name)
-            answer = function(*arguments, **options, config=self.config)
+            if name in WITH_CONFIG and hides_config(function) and MISSING_CONFIG.search(str(error)):
+                raise Refused(
+                    f"{name} has the parameter config behind a decorator that may supply its own; "
+                    f"want a plain function {name} that passes config to the decorated one",
+                    name,
+                ) from error
+            raise
         if os.getpid() != process:
             os._exit(0)  # a copy that the program has made of itself
         return answer
@@ -173,20 +173,24 @@ def list_optional(
 
 
 def takes_config(function: Callable[..., Any], parameter: inspect.Parameter) -> bool:
-    """Is false for **config, and behind a decorator that supplies the config itself."""
+    """Is false for **config, and behind a decorator that may supply the config itself."""
     if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
         return False
-    try:
-        inspect.signature(function, follow_wrapped=False).bind_partial(config=None)
-    except TypeError:
-        return False
-    except ValueError:  # a compiled wrapper has no signature, and passes its arguments on
-        pass
-    return True
+    return not hides_config(function)
 
 
-def is_decorated(function: Callable[..., Any]) -> bool:
-    return hasattr(function, "__wrapped__")
+def hides_config(function: Any) -> bool:
+    """Tells whether a decorator may supply a config, which the job's must not replace.
+
+    Only a call would show whether it does, and a second call would repeat the decorator's effects.
+    """
+    while hasattr(function, "__wrapped__"):
+        is_plain = hasattr(function, "__globals__")  # functools.wraps overwrites its __module__
+        module = function.__globals__.get("__name__", "") if is_plain else type(function).__module__
+        if module.partition(".")[0] not in FORWARDING:
+            return True
+        function = function.__wrapped__
+    return False
 
 
 class Gathered(NamedTuple):
