@@ -17,8 +17,11 @@ import (
 // A program runs in its project, in what.program.directory, or else in the working directory of its
 // worker. If that folder lacks a relative path that the opening has read, the program moves to one
 // of the job's job.WorkingFolders. The interpreter decides that, because it has the permissions of
-// the program. The choice cannot change a result unnoticed: a worker compares its data with the job
-// in any folder.
+// the program. A worker compares its data with the job in any folder.
+//
+// The program also moves to a folder that it may not write, although a later relative write then
+// fails. In its usual folder it might create a missing file with other content, or do without it,
+// and the comparison does not see a file that only later steps use.
 
 // movedWords begin the note about such a move.
 const movedWords = "the program runs in the working directory "
