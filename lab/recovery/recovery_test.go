@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
 )
 
@@ -52,5 +53,33 @@ func TestDivideTime(t *testing.T) {
 		if got := w.divideTime(at(7)); got != want {
 			t.Errorf("%s: %+v, want %+v", fault, got, want)
 		}
+	}
+}
+
+func TestTrialOutlastsTheWaitForAHolder(t *testing.T) {
+	for wait, set := range map[time.Duration][]string{time.Minute: nil, 5 * time.Minute: {"how.deadlines.holder=5m"}} {
+		spec, _, err := makeJob(t.Context(), backends.Opener{}, Options{Workers: 2, Set: set}, t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if limit := (&bench{spec: spec}).regroupLimit(); limit <= wait {
+			t.Errorf("a trial ends after %v, but the leader may wait for %v", limit, wait)
+		}
+	}
+}
+
+func TestProgressFollowsAReturnToACheckpoint(t *testing.T) {
+	var b bench
+	for _, event := range []cluster.Event{
+		{Name: "step", Generation: 1, Step: 40},
+		{Name: "step", Generation: 2, Step: 1},
+		{Name: "step", Generation: 2, Step: 2},
+		{Name: "step", Generation: 2, Step: 1},  // of a slower member
+		{Name: "step", Generation: 1, Step: 41}, // of a member that had hung
+	} {
+		b.recordProgress(cluster.Message{Event: event})
+	}
+	if b.completed != 2 {
+		t.Errorf("the job is at step %d, want 2", b.completed)
 	}
 }

@@ -30,7 +30,8 @@ func (w *regroupWatch) waitForSteps(ctx context.Context) error {
 			missing[p] = true
 		}
 	}
-	members, deadline := len(missing), time.After(trialLimit)
+	members, limit := len(missing), w.regroupLimit()
+	deadline := time.After(limit)
 	var end time.Time
 	for len(missing) > w.leaving {
 		before, beforeAt := w.completed, w.completedAt
@@ -39,7 +40,7 @@ func (w *regroupWatch) waitForSteps(ctx context.Context) error {
 			return err
 		}
 		if !ok {
-			stall := fmt.Errorf("%d of %d workers have made no step after generation %d within %v", len(missing), members, w.before, trialLimit)
+			stall := fmt.Errorf("%d of %d workers have made no step after generation %d within %v", len(missing), members, w.before, limit)
 			return w.explainStall(ctx, stall)
 		}
 		if m.From == w.stalled {
@@ -56,6 +57,12 @@ func (w *regroupWatch) waitForSteps(ctx context.Context) error {
 	}
 	w.trials = append(w.trials, w.divideTime(end))
 	return nil
+}
+
+// regroupLimit includes the leader's wait for a lost holder of the state. That wait is rare, but
+// correct: it follows if one of two members is lost in the middle of a comparison of their states.
+func (b *bench) regroupLimit() time.Duration {
+	return time.Duration(b.spec.How.Deadlines.Holder) + trialLimit
 }
 
 func (w *regroupWatch) recordTime(m cluster.Message) {

@@ -35,7 +35,8 @@ type bench struct {
 
 	gang        []*cluster.Process // the workers that should be members
 	generation  ringleader.Generation
-	completed   ringleader.Step // highest step that a member has completed
+	completed   ringleader.Step // highest step that a member has completed in completedIn
+	completedIn ringleader.Generation
 	completedAt time.Time
 
 	intervals []time.Duration // between completed steps, undisturbed
@@ -119,13 +120,19 @@ func (b *bench) nextMessage(ctx context.Context, deadline <-chan time.Time) (m c
 	if err := m.CheckEnd(); err != nil {
 		return m, false, err
 	}
+	b.recordProgress(m)
+	return m, true, nil
+}
+
+// recordProgress follows the newest generation, also if it has gone back to a checkpoint.
+func (b *bench) recordProgress(m cluster.Message) {
+	isNewer := m.Generation > b.completedIn || m.Generation == b.completedIn && m.Step > b.completed
 	switch {
 	case m.Name == "joined":
 		b.generation = max(b.generation, m.Generation)
-	case m.Name == "step" && m.Step > b.completed:
-		b.completed, b.completedAt = m.Step, m.At
+	case m.Name == "step" && isNewer:
+		b.completed, b.completedIn, b.completedAt = m.Step, m.Generation, m.At
 	}
-	return m, true, nil
 }
 
 // measureSteps waits until the whole gang has completed some steps without a fault, and appends the
@@ -143,7 +150,7 @@ func (b *bench) measureSteps(ctx context.Context, times *[]time.Duration) error 
 		case !ok:
 			stall := fmt.Errorf("the gang has not made %d steps on %d workers within %v", steadySteps, len(b.gang), trialLimit)
 			return b.explainStall(ctx, stall)
-		case m.Name != "step" || m.Step == before:
+		case m.Name != "step" || m.Step <= before:
 		case m.Size != len(b.gang) || m.Generation != generation:
 			intervals, generation = nil, 0
 			if m.Size == len(b.gang) {
