@@ -21,9 +21,11 @@ func TestStoreFull(t *testing.T) {
 	slowtest.Mark(t)
 	store := mountSmallDisk(t, "16m")
 	job := writeJob(t, 120)
+	_, want := runLocal(t, job, "--workers", "1")
+	// Only one checkpoint fits. The disk is filled first, since the run could outpace the test.
+	filler := fillDisk(t, store, sizeOfFolder(t, want.Checkpoint)*3/2)
 	run := startLocal(t, job, "--workers", "2", "--set", "how.store="+store)
 	run.nextLine("checkpoint at step ", " committed: ")
-	filler := fillDisk(t, store)
 	run.nextLine("checkpoint at step ", " skipped: worker worker-", "store full")
 	run.nextLine("final checkpoint at step 120", "tries again", "store full")
 	if err := os.Remove(filler); err != nil {
@@ -35,7 +37,6 @@ func TestStoreFull(t *testing.T) {
 	}
 	// wantWholeCheckpoints checks that a store contains complete checkpoints and no other files.
 	wantWholeCheckpoints(t, store)
-	_, want := runLocal(t, job, "--workers", "1")
 	if have := strings.TrimSpace(mustRun(t, "checkpoint", "digest", store)); have != want.StateDigest {
 		t.Errorf("state digest %s, want %s", have, want.StateDigest)
 	}
@@ -59,8 +60,8 @@ func mountSmallDisk(t *testing.T, size string) string {
 	return dir
 }
 
-// fillDisk writes a file until no room is left, and returns its path.
-func fillDisk(t *testing.T, dir string) string {
+// fillDisk writes a file that leaves room bytes free, and returns its path.
+func fillDisk(t *testing.T, dir string, room int64) string {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "filler"))
 	if err != nil {
@@ -72,6 +73,13 @@ func fillDisk(t *testing.T, dir string) string {
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("fill %s: %v", dir, err)
+	}
+	info, err := f.Stat()
+	if err == nil {
+		err = f.Truncate(info.Size() - room)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 	return f.Name()
 }
