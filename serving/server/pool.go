@@ -51,6 +51,7 @@ type pool struct {
 	ranker    *ranker
 	workers   []*worker
 	stop      chan struct{}
+	stopping  sync.Once
 	running   sync.WaitGroup
 }
 
@@ -67,7 +68,8 @@ type worker struct {
 	embedder model.Towers // of ranker.embedder
 }
 
-// startPool loads the models onto the device, and starts a worker for each lane.
+// startPool loads the models onto the device, and prepares a worker for each lane. They answer no
+// task before switchPool.
 func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool, err error) {
 	p := &pool{catalogue: c, queue: s.queue, models: m, stop: make(chan struct{})}
 	defer func() {
@@ -101,13 +103,23 @@ func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool
 			return nil, err
 		}
 	}
-	if p.queue == nil {
-		return p, nil // a Lister calls the workers itself
-	}
-	for _, w := range p.workers {
-		p.running.Go(w.answerTasks)
-	}
 	return p, nil
+}
+
+// switchPool lets next answer the tasks, and returns the pool before it, which may be nil. The old
+// workers stop first, so that a client never gets an older model's answer after a newer one's.
+func (s *server) switchPool(next *pool) *pool {
+	old := s.pool.Load()
+	if old != nil {
+		old.stopWorkers()
+	}
+	s.pool.Store(next)
+	if next.queue != nil { // a Lister calls the workers itself
+		for _, w := range next.workers {
+			next.running.Go(w.answerTasks)
+		}
+	}
+	return old
 }
 
 // addWorker adds the worker of a lane, also after an error, so that close releases its memory.
@@ -144,10 +156,15 @@ func (m *Model) checkParameters(name string) error {
 	return nil
 }
 
-// close stops the workers after their current tasks, and releases the device memory.
-func (p *pool) close() error {
-	close(p.stop)
+// stopWorkers returns when the workers have finished their current tasks.
+func (p *pool) stopWorkers() {
+	p.stopping.Do(func() { close(p.stop) })
 	p.running.Wait()
+}
+
+// close stops the workers, and releases the device memory.
+func (p *pool) close() error {
+	p.stopWorkers()
 	var err error
 	for _, w := range p.workers {
 		if w.scorer != nil {

@@ -85,7 +85,7 @@ func (s *server) loadNextEdition(ctx context.Context) error {
 		e.Done(err)
 		return err
 	}
-	old := s.pool.Swap(next)
+	old := s.switchPool(next)
 	err = old.close()
 	s.mu.Lock()
 	s.catalogue, s.waiting = next.catalogue, models{}
@@ -128,5 +128,5 @@ func (s *server) loadNextModel(ctx context.Context, stage int, find func(context
 	}
 	s.metrics.reloads.Inc()
 	s.Log.Info("switched to a newer model", "step", m.Step, "state", m.State)
-	return s.pool.Swap(next).close()
+	return s.switchPool(next).close()
 }

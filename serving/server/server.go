@@ -225,7 +225,7 @@ func (s *server) loadFirstEdition(ctx context.Context) error {
 		return err
 	}
 	s.catalogue = p.catalogue
-	s.pool.Store(p)
+	s.switchPool(p)
 	if s.BlockedItems != "" {
 		if err := s.readBlocked(); err != nil {
 			return errors.Join(exitcode.With(exitcode.Input, fmt.Errorf("read the blocked items: %w", err)), p.close())
