@@ -111,7 +111,7 @@ func wantWholeCheckpoints(t *testing.T, store string) {
 func TestStoreReplaced(t *testing.T) {
 	slowtest.Mark(t)
 	store := filepath.Join(t.TempDir(), "store")
-	job := writeJob(t, 60)
+	job := writeJob(t, 1500) // the run must not end before the test has replaced its store
 	run := startLocal(t, job, "--workers", "2", "--set", "how.store="+store)
 	run.nextLine("checkpoint at step ", " committed: ")
 	if err := os.Rename(store, store+".away"); err != nil {
@@ -127,7 +127,7 @@ func TestStoreReplaced(t *testing.T) {
 		}
 	}
 	run.nextLine("the last step is done; storing the final checkpoint")
-	run.nextLine("final checkpoint at step 60", "tries again", "not a directory")
+	run.nextLine("final checkpoint at step 1500", "tries again", "not a directory")
 	run.interruptRun()
 	if _, stderr, err := runProgram(t, "local", "--job", job, "--dir", filepath.Join(t.TempDir(), "run"), "--set", "how.store="+store); exitCode(err) != 3 || !containsAll(stderr, []string{"how.store " + store, "not a directory"}) {
 		t.Errorf("a run with a store that is no directory: %v, %q", err, stderr)
