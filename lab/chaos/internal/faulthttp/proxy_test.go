@@ -8,6 +8,7 @@ import (
 	"math/bits"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"net/url"
 	"runtime"
 	"strconv"
@@ -168,7 +169,10 @@ func TestHang(t *testing.T) {
 	f := p.Inject(Hang, 0)
 	ctx, giveUp := context.WithCancel(t.Context())
 	gone := make(chan error, 1)
-	go func() { _, err := put(ctx, makeBody(7)); gone <- err }()
+	sent := make(chan struct{})
+	trace := &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { close(sent) }}
+	go func() { _, err := put(httptrace.WithClientTrace(ctx, trace), makeBody(7)); gone <- err }()
+	<-sent // a client that gives up earlier has not sent the whole body
 	for f.RequestCount() == 0 {
 		if ctx.Err() != nil {
 			t.Fatal(ctx.Err())
