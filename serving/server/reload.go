@@ -126,7 +126,8 @@ func (s *server) loadNextModel(ctx context.Context, stage int, find func(context
 		}
 		return fmt.Errorf("model of step %d: %w", m.Step, err)
 	}
+	old := s.switchPool(next)
 	s.metrics.reloads.Inc()
 	s.Log.Info("switched to a newer model", "step", m.Step, "state", m.State)
-	return s.switchPool(next).close()
+	return old.close()
 }
