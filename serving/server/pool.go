@@ -162,6 +162,16 @@ func (p *pool) stopWorkers() {
 	p.running.Wait()
 }
 
+// isStopping tells whether stopWorkers has been called.
+func (p *pool) isStopping() bool {
+	select {
+	case <-p.stop:
+		return true
+	default:
+		return false
+	}
+}
+
 // close stops the workers, and releases the device memory.
 func (p *pool) close() error {
 	p.stopWorkers()
@@ -186,7 +196,7 @@ func (p *pool) close() error {
 // answerTasks answers tasks until the pool stops.
 func (w *worker) answerTasks() {
 	tasks := make([]*task, 0, tasksAtATime)
-	for {
+	for !w.isStopping() { // select alone could prefer the queue, and prolong a switch of models
 		select {
 		case <-w.stop:
 			return

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -267,6 +268,42 @@ func TestReloadWaitsForMemory(t *testing.T) {
 	if r := mustRecommend(t, s, Request{User: "user000001"}); r.Step != 8 {
 		t.Errorf("found by the model of step %d, want 8", r.Step)
 	}
+}
+
+// TestNewerModelWaitsForOlderAnswers: while a worker of the old model has not delivered its answer,
+// the new model answers nothing, and a request that arrives meanwhile is not lost.
+func TestNewerModelWaitsForOlderAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestServer(t, nil)
+		next := *s.Model
+		next.Step = 8
+		s.NextModel = func(context.Context) (*Model, error) { return &next, nil }
+		enqueue := func(done chan result) {
+			request := Request{User: "user000001"}
+			q, err := s.catalogue.checkRequest(&request, recall{})
+			noError(t, err)
+			s.queue <- &task{ctx: t.Context(), request: &request, query: q, checked: s.catalogue, done: done}
+			synctest.Wait()
+		}
+		earlier := make(chan result) // holds its worker until the test receives the answer
+		enqueue(earlier)
+		switched := make(chan error, 1)
+		go func() { switched <- s.loadNextModels(t.Context()) }()
+		synctest.Wait()
+		later := make(chan result, 1)
+		enqueue(later)
+		if len(later) > 0 {
+			t.Error("a later request was answered before the old model's last one")
+		}
+		for i, done := range []chan result{earlier, later} {
+			answer := <-done
+			noError(t, answer.err)
+			if got := int(answer.response.Step); got != 7+i {
+				t.Errorf("request %d was answered by the model of step %d, want %d", i, got, 7+i)
+			}
+		}
+		noError(t, <-switched)
+	})
 }
 
 // TestPage follows the links of the page: an added action appears in the history, and changes the
