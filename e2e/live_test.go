@@ -5,11 +5,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // localProcess is a ringleader local that runs while the test changes its environment.
@@ -47,6 +50,38 @@ func startLocal(t *testing.T, job string, args ...string) *localProcess {
 		}
 	})
 	return l
+}
+
+// stepGate holds the workers of a job with the program halting in one step. A test that acts after
+// a line of the log needs it, because a short job could otherwise end before the test has acted.
+type stepGate struct {
+	t        *testing.T
+	listener *net.TCPListener
+}
+
+// newStepGate returns a gate for the runs that the test starts from now on.
+func newStepGate(t *testing.T, step int) stepGate {
+	t.Helper()
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	noError(t, err)
+	t.Cleanup(func() { listener.Close() })
+	t.Setenv("HALT", fmt.Sprintf("gradient %d:%d", step, listener.Addr().(*net.TCPAddr).Port))
+	return stepGate{t, listener}
+}
+
+// openAfter waits until a worker has reached the gate, calls act, and then lets all workers pass.
+func (g stepGate) openAfter(act func()) {
+	g.t.Helper()
+	noError(g.t, g.listener.SetDeadline(time.Now().Add(limit)))
+	conn, err := g.listener.Accept()
+	noError(g.t, err)
+	noError(g.t, g.listener.SetDeadline(time.Time{}))
+	act()
+	go func() {
+		for ; err == nil; conn, err = g.listener.Accept() {
+			conn.Close()
+		}
+	}()
 }
 
 // nextLine returns the next line of standard error that contains all parts.

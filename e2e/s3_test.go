@@ -31,18 +31,28 @@ func startBucket(t *testing.T) *miniotest.Server {
 // impatient shortens the time until a run notices that the server is lost.
 const impatient = "--set=how.deadlines.store=1s"
 
+// startWithLostBucket stores step 4 of a job of 11 steps, continues the job, and kills the server
+// before the run can store another checkpoint.
+func startWithLostBucket(t *testing.T, server *miniotest.Server) (job string, run *localProcess) {
+	t.Helper()
+	const store = "--set=how.store=s3://bucket/run"
+	job = writeProgram(t, halting, "steps: 11", "checkpoint: {every: 4}")
+	runLocal(t, job, store, "--stop-at=4")
+	gate := newStepGate(t, 6)
+	run = startLocal(t, job, "--workers", "2", store, impatient, "--json", "-")
+	gate.openAfter(server.Kill)
+	return job, run
+}
+
 // TestS3AwayUntilTheEnd: the server is killed during a run and restarts after the last step.
 // Training continues without the server, and the result has the same bits as without the fault.
 // Another cluster resumes from the bucket.
 func TestS3AwayUntilTheEnd(t *testing.T) {
 	server := startBucket(t)
-	job := writeJob(t, 200)
-	run := startLocal(t, job, "--workers", "2", "--set", "how.store=s3://bucket/run", impatient, "--json", "-")
-	run.nextLine("checkpoint at step ", " committed: ")
-	server.Kill() // a fast machine ends the job before a checkpoint counts as skipped
-	run.nextLine("final checkpoint at step 200", "tries again", "store unavailable")
+	job, run := startWithLostBucket(t, server)
+	run.nextLine("final checkpoint at step 11", "tries again", "store unavailable")
 	server.Restart()
-	run.nextLine("checkpoint at step 200 committed")
+	run.nextLine("checkpoint at step 11 committed")
 	if code := run.waitExit(); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
@@ -50,8 +60,8 @@ func TestS3AwayUntilTheEnd(t *testing.T) {
 	if err := json.Unmarshal(run.stdout.Bytes(), &r); err != nil {
 		t.Fatalf("report: %v\n%s", err, run.stdout.Bytes())
 	}
-	if len(r.Generations) != 1 || r.Steps != 200 || !strings.HasPrefix(r.Checkpoint, "s3://bucket/run/step-00000200-") {
-		t.Errorf("report %+v: want one generation and 200 steps, stored in s3://bucket/run", r)
+	if len(r.Generations) != 1 || r.Steps != 11 || !strings.HasPrefix(r.Checkpoint, "s3://bucket/run/step-00000011-") {
+		t.Errorf("report %+v: want one generation and 11 steps, stored in s3://bucket/run", r)
 	}
 	mustRun(t, "checkpoint", "verify", "s3://bucket/run")
 	mustRun(t, "data", "audit", "s3://bucket/run")
@@ -103,11 +113,9 @@ func parseStep(t *testing.T, line string) (step int) {
 // TestS3AwayForGood: the run tries to store its final checkpoint until the user interrupts it.
 func TestS3AwayForGood(t *testing.T) {
 	server := startBucket(t)
-	run := startLocal(t, writeJob(t, 60), "--workers", "2", "--set", "how.store=s3://bucket/run", impatient)
-	run.nextLine("checkpoint at step ", " committed: ")
-	server.Kill()
+	_, run := startWithLostBucket(t, server)
 	run.nextLine("the last step is done; storing the final checkpoint")
-	run.nextLine("final checkpoint at step 60", "tries again", "store unavailable")
+	run.nextLine("final checkpoint at step 11", "tries again", "store unavailable")
 	run.interruptRun()
 	if _, _, err := runProgram(t, "checkpoint", "verify", "s3://bucket/run"); exitCode(err) != 4 {
 		t.Errorf("checkpoint verify without the server: %v, want exit code 4", err)

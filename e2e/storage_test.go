@@ -111,23 +111,13 @@ func wantWholeCheckpoints(t *testing.T, store string) {
 func TestStoreReplaced(t *testing.T) {
 	slowtest.Mark(t)
 	store := filepath.Join(t.TempDir(), "store")
-	job := writeJob(t, 1500) // the run must not end before the test has replaced its store
+	job := writeProgram(t, halting, "steps: 11", "checkpoint: {every: 4}")
+	gate := newStepGate(t, 6)
 	run := startLocal(t, job, "--workers", "2", "--set", "how.store="+store)
-	run.nextLine("checkpoint at step ", " committed: ")
-	if err := os.Rename(store, store+".away"); err != nil {
-		t.Fatal(err)
-	}
-	// The run may create the directory again before the file is written.
-	for err := os.WriteFile(store, nil, 0o644); err != nil; err = os.WriteFile(store, nil, 0o644) {
-		if !errors.Is(err, syscall.EISDIR) {
-			t.Fatal(err)
-		}
-		if err := os.RemoveAll(store); err != nil {
-			t.Fatal(err)
-		}
-	}
+	run.nextLine("checkpoint at step 4 committed: ")
+	gate.openAfter(func() { replaceWithFile(t, store) })
 	run.nextLine("the last step is done; storing the final checkpoint")
-	run.nextLine("final checkpoint at step 1500", "tries again", "not a directory")
+	run.nextLine("final checkpoint at step 11", "tries again", "not a directory")
 	run.interruptRun()
 	if _, stderr, err := runProgram(t, "local", "--job", job, "--dir", filepath.Join(t.TempDir(), "run"), "--set", "how.store="+store); exitCode(err) != 3 || !containsAll(stderr, []string{"how.store " + store, "not a directory"}) {
 		t.Errorf("a run with a store that is no directory: %v, %q", err, stderr)
@@ -143,6 +133,20 @@ func TestStoreReplaced(t *testing.T) {
 	_, want := runLocal(t, job, "--workers", "1")
 	if resumed.StateDigest != want.StateDigest {
 		t.Errorf("resumed: state digest %s, want %s", resumed.StateDigest, want.StateDigest)
+	}
+}
+
+// replaceWithFile renames the directory of a running job's store to store.away, and puts an empty
+// file in its place.
+func replaceWithFile(t *testing.T, store string) {
+	t.Helper()
+	noError(t, os.Rename(store, store+".away"))
+	// The run may create the directory again before the file is written.
+	for err := os.WriteFile(store, nil, 0o644); err != nil; err = os.WriteFile(store, nil, 0o644) {
+		if !errors.Is(err, syscall.EISDIR) {
+			t.Fatal(err)
+		}
+		noError(t, os.RemoveAll(store))
 	}
 }
 
