@@ -21,6 +21,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 )
@@ -273,7 +274,7 @@ func TestReloadWaitsForMemory(t *testing.T) {
 // TestNewerModelWaitsForOlderAnswers: while a worker of the old model has not delivered its answer,
 // the new model answers nothing, and a request that arrives meanwhile is not lost.
 func TestNewerModelWaitsForOlderAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		s := newTestServer(t, nil)
 		next := *s.Model
 		next.Step = 8
