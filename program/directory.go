@@ -20,8 +20,11 @@ import (
 // the program. A worker compares its data with the job in any folder.
 //
 // The program also moves to a folder that it may not write, although a later relative write then
-// fails. In its usual folder it might create a missing file with other content, or do without it,
-// and the comparison does not see a file that only later steps use.
+// fails with advice. In its usual folder it might create a missing file with other content, do
+// without it, or read another job's stale copy, and the comparison does not see a file that only
+// later steps use. Comparing the recorded paths of both folders would not make it safe to stay, or
+// to return after the write: they include neither the files that the program only tests for, nor
+// those that it first opens in a later step.
 
 // movedWords begin the note about such a move.
 const movedWords = "the program runs in the working directory "

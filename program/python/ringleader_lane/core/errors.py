@@ -21,6 +21,7 @@ class Code:
     file = ""  # of the program
     folder = ""  # empty: the program has only its file
     is_project = False  # the folder is what.program.project
+    moved_to = ""  # the working directory, if it is not the usual one
     called = ""  # the function that this process has called last
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import inspect
 import os
 import sys
@@ -39,6 +40,16 @@ def advise_missing(path: str) -> str:
     )
 
 
+def is_denied_after_move(error: BaseException) -> bool:
+    """Tells whether the program lacks a permission in the folder to which it was moved."""
+    if not isinstance(error, OSError) or error.errno not in (errno.EACCES, errno.EROFS):
+        return False
+    if not Code.moved_to or not isinstance(error.filename, (str, os.PathLike)):
+        return False
+    path = os.path.join(Code.moved_to, os.fsdecode(error.filename))
+    return path.startswith(Code.moved_to + "/")
+
+
 def describe_hidden(name: str) -> str:
     """Says so if an imported module hides one that Python alone would take from Code.folder."""
     taken = getattr(sys.modules.get(name), "__file__", None)
@@ -70,6 +81,12 @@ def advise(error: BaseException) -> str:  # noqa: PLR0911  one for each kind
         return f"; {DO_NOT_EXIT}"
     if isinstance(error, FileNotFoundError) and error.filename:
         return advise_missing(str(error.filename))
+    if is_denied_after_move(error):
+        return (
+            f"; the program runs in {Code.moved_to} to read its relative paths, want the "
+            "permission there, an absolute path for this file, or job submit --open-on-worker if "
+            "the program fetches its own data"
+        )
     if isinstance(error, PermissionError) and os.path.dirname(str(error.filename)) in TEMPORARY:
         return "; a worker's sandbox may close this folder, want a path below os.environ['TMPDIR']"
     if isinstance(error, (IndexError, RuntimeError)) and (table := name_table(error)):

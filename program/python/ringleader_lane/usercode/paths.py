@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ..core.errors import Code
 from ..core.filemessages import DataFile, Entered
 from .accesses import WRITING, accesses, make_absolute
 from .imports import STANDARD
@@ -131,6 +132,7 @@ def enter_directory(paths: list[str], folders: list[str]) -> Entered:
         if all(os.path.exists(os.path.join(folder, path)) for path in paths):
             os.chdir(folder)
             os.environ["PWD"] = folder
+            Code.moved_to = os.getcwd()
             return {"folder": folder, "missing": missing[0]}
     return {"folder": "", "missing": ""}
 

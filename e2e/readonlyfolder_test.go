@@ -1,0 +1,118 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+)
+
+// fetching creates a missing file with the content 5. Only the later steps use its value, so no
+// check of the first gradients sees another one. Those steps may also write a log.
+const fetching = `import os
+import numpy as np
+
+def dataset(config):
+    global SCALE, LOGS
+    LOGS = config["logs"]
+    if not os.path.exists("scale.txt"):
+        with open("scale.txt", "w") as file:
+            file.write("5")
+    with open("scale.txt") as file:
+        SCALE = float(file.read())
+    return np.ones((24, 1), np.float32)
+
+def init(config):
+    return {"w": np.zeros(1, np.float32)}
+
+def gradient(params, batch, step):
+    if step >= 5 and LOGS:
+        with open("train.log", "a") as file:
+            file.write("called\n")
+    return -(batch @ params["w"]).sum(), {"w": -batch.sum(0) * (SCALE if step >= 5 else 1)}
+`
+
+// makeOpenFolder is like t.TempDir, but every user can reach and write the folder.
+func makeOpenFolder(t *testing.T) string {
+	t.Helper()
+	folder, err := os.MkdirTemp("", "open")
+	noError(t, err)
+	noError(t, os.Chmod(folder, 0o777))
+	t.Cleanup(func() {
+		noError(t, os.Chmod(folder, 0o700))
+		noError(t, os.RemoveAll(folder))
+	})
+	return folder
+}
+
+// TestReadOnlySubmitter: the program may read the submitter's folder but not write it. It trains
+// with the submitter's file, a relative write fails with advice, and that advice works.
+func TestReadOnlySubmitter(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	who, err := user.Current()
+	noError(t, err)
+	name, python := who.Username, pythontest.NumPy(t)
+	if os.Getuid() == 0 { // permissions do not stop root
+		name, python = "nobody", pythontest.NumPyFor(t, 65534)
+	}
+	submitters, workers := makeOpenFolder(t), makeOpenFolder(t)
+	d := startCoordinator(t, "--stores", t.TempDir())
+	worker := exec.CommandContext(t.Context(), program, "worker", "--device=cpu", "--lanes=1", "--allow-programs", "--program-user", name, "--dir", t.TempDir())
+	worker.Args, worker.Dir = append(worker.Args, d.flags[:4]...), workers
+	d.awaitAttachment(d.startCommand(worker))
+
+	runThere := func(args ...string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), program, args...)
+		cmd.Dir = submitters
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	noError(t, os.WriteFile(submitters+"/train.py", []byte(fetching), 0o644))
+	for i, c := range []struct {
+		scale, flags, refusal string
+		logs                  bool
+	}{
+		{scale: "7"},
+		{scale: "5", logs: true, refusal: "or job submit --open-on-worker"},
+		{scale: "5", logs: true, flags: "--open-on-worker"},
+	} {
+		noError(t, os.Chmod(submitters, 0o755))
+		noError(t, os.WriteFile(submitters+"/scale.txt", []byte(c.scale), 0o644))
+		spec := fmt.Sprintf("what: {program: {file: train.py, config: {logs: %v}}, shards: 2, examples_per_shard: 2, steps: 8}\n"+
+			"how: {python: %s, deadlines: {hang: 1m, assemble: 2m}}", c.logs, python)
+		noError(t, os.WriteFile(submitters+"/job.yaml", []byte(spec), 0o644))
+		local := filepath.Join(t.TempDir(), "run")
+		if out, err := runThere("local", "job.yaml", "--lanes=1", "--dir", local); err != nil {
+			t.Fatalf("%+v, locally: %v\n%s", c, err, out)
+		}
+		noError(t, os.RemoveAll(submitters+"/train.log"))
+		noError(t, os.Chmod(submitters, 0o555))
+
+		key := fmt.Sprint("job", i)
+		out, err := runThere(slices.Concat([]string{"job", "submit", "job.yaml", "--wait", "--key", key}, strings.Fields(c.flags), d.flags)...)
+		if c.refusal != "" {
+			if err == nil || !strings.Contains(out, c.refusal) {
+				t.Errorf("%+v: %v; want the refusal:\n%s", c, err, out)
+			}
+			continue
+		}
+		if err != nil {
+			t.Fatalf("%+v: %v\n%s", c, err, out)
+		}
+		want := digestOf(t, local)
+		if shown := mustRun(t, append([]string{"job", "show", key, "--json"}, d.flags...)...); !strings.Contains(shown, want) {
+			t.Errorf("%+v: want the state digest %s:\n%s", c, want, shown)
+		}
+	}
+	if _, err := os.Stat(workers + "/train.log"); err != nil {
+		t.Errorf("the last job's log is not in the worker's folder: %v", err)
+	}
+}
