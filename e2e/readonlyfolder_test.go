@@ -116,3 +116,30 @@ func TestReadOnlySubmitter(t *testing.T) {
 		t.Errorf("the last job's log is not in the worker's folder: %v", err)
 	}
 }
+
+// TestResumeBesideAReadOnlyFolder: the workers' head starts move to the run's first folder, before
+// the command has found that the program cannot load there.
+func TestResumeBesideAReadOnlyFolder(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	// Permissions do not stop root, so the program raises the error itself.
+	const logsWhileLoading = "import os\nif os.path.exists('closed'): raise OSError(13, os.strerror(13), 'load.log')\n"
+	file := writeProgram(t, logsWhileLoading+fetching, "steps: 8", "")
+	first, second, runs := t.TempDir(), t.TempDir(), t.TempDir()
+	runIn := func(folder, name string, args ...string) {
+		cmd := exec.CommandContext(t.Context(), program, append([]string{"local", "--workers=2", "--lanes=1", "--dir", filepath.Join(runs, name)}, args...)...)
+		cmd.Dir = folder
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", name, err, out)
+		}
+	}
+	const quiet = "--set=what.program.config.logs=false"
+	noError(t, os.WriteFile(first+"/scale.txt", []byte("5"), 0o644))
+	runIn(first, "whole", file, quiet)
+	runIn(first, "stopped", file, quiet, "--stop-at=2")
+	noError(t, os.WriteFile(first+"/closed", nil, 0o644))
+	runIn(second, "resumed", "--resume", runs+"/stopped", "--allow-programs")
+	if got, want := digestOf(t, runs+"/resumed"), digestOf(t, runs+"/whole"); got != want {
+		t.Errorf("state digest %s; want %s", got, want)
+	}
+}

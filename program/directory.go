@@ -50,13 +50,16 @@ func (o *Options) readFolders() job.WorkingFolders {
 // note if the directory has changed.
 func (l loader) prepareFiles(ctx context.Context) (note string, _ error) {
 	o := l.options
-	if recorded := o.readFolders(); recorded.Paths != "" && !o.keepsDirectory {
+	if recorded := o.readFolders(); recorded.Paths != "" {
 		folders := []string{recorded.Opened, recorded.Resumed}
 		if isCommand := o.Job == ""; isCommand {
 			here, _ := os.Getwd() // a removed one has no files
 			folders = append(folders, here)
 		}
 		folders = slices.DeleteFunc(folders, func(folder string) bool { return folder == "" })
+		if o.keepsDirectory {
+			folders = []string{} // a head start may have moved, and must return
+		}
 		request := pyproc.EnterDirectoryRequest{Paths: recorded.ListPaths(), Folders: folders}
 		var entered struct{ Folder, Missing string }
 		if err := l.call(ctx, request, &entered); err != nil {

@@ -22,6 +22,7 @@ class Code:
     folder = ""  # empty: the program has only its file
     is_project = False  # the folder is what.program.project
     moved_to = ""  # the working directory, if it is not the usual one
+    moved_from = ""  # the usual one, in that case
     called = ""  # the function that this process has called last
 
 

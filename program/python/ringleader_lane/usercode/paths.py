@@ -126,15 +126,28 @@ def list_relative() -> list[str]:
 
 
 def enter_directory(paths: list[str], folders: list[str]) -> Entered:
-    """Changes to the first folder that has all relative paths, unless the present one does."""
+    """Changes to the first folder that has all relative paths, unless the usual one does.
+
+    A head start has made this choice once before. It is undone, since the folders may have changed.
+    """
+    if Code.moved_from:
+        with contextlib.suppress(OSError):  # it may have inherited a folder that it cannot enter
+            change_directory(Code.moved_from)
+            Code.moved_from = Code.moved_to = ""
     missing = [path for path in paths if not os.path.exists(path)]
     for folder in folders if missing else ():
         if all(os.path.exists(os.path.join(folder, path)) for path in paths):
-            os.chdir(folder)
-            os.environ["PWD"] = folder
+            with contextlib.suppress(FileNotFoundError):  # the usual one has been removed
+                Code.moved_from = os.getcwd()
+            change_directory(folder)
             Code.moved_to = os.getcwd()
             return {"folder": folder, "missing": missing[0]}
     return {"folder": "", "missing": ""}
+
+
+def change_directory(folder: str) -> None:
+    os.chdir(folder)
+    os.environ["PWD"] = folder
 
 
 def list_read() -> list[str]:
