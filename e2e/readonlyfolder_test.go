@@ -118,28 +118,63 @@ func TestReadOnlySubmitter(t *testing.T) {
 }
 
 // TestResumeBesideAReadOnlyFolder: the workers' head starts move to the run's first folder, before
-// the command has found that the program cannot load there.
+// the command has found that the program cannot load there. A library remembers that folder.
 func TestResumeBesideAReadOnlyFolder(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	// Permissions do not stop root, so the program raises the error itself.
-	const logsWhileLoading = "import os\nif os.path.exists('closed'): raise OSError(13, os.strerror(13), 'load.log')\n"
+	const logsWhileLoading = "import os, library\nif os.path.exists(library.ROOT + '/closed'): raise OSError(13, os.strerror(13), 'load.log')\n"
 	file := writeProgram(t, logsWhileLoading+fetching, "steps: 8", "")
+	packages := filepath.Join(t.TempDir(), "site-packages")
+	noError(t, os.Mkdir(packages, 0o755))
+	noError(t, os.WriteFile(packages+"/library.py", []byte("import os\nROOT = os.getcwd()\n"), 0o644))
 	first, second, runs := t.TempDir(), t.TempDir(), t.TempDir()
-	runIn := func(folder, name string, args ...string) {
-		cmd := exec.CommandContext(t.Context(), program, append([]string{"local", "--workers=2", "--lanes=1", "--dir", filepath.Join(runs, name)}, args...)...)
-		cmd.Dir = folder
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", name, err, out)
-		}
-	}
-	const quiet = "--set=what.program.config.logs=false"
 	noError(t, os.WriteFile(first+"/scale.txt", []byte("5"), 0o644))
-	runIn(first, "whole", file, quiet)
-	runIn(first, "stopped", file, quiet, "--stop-at=2")
+	runLocalIn(t, first, runs+"/whole", packages, file, withoutLogs)
+	runLocalIn(t, first, runs+"/stopped", packages, file, withoutLogs, "--stop-at=2")
 	noError(t, os.WriteFile(first+"/closed", nil, 0o644))
-	runIn(second, "resumed", "--resume", runs+"/stopped", "--allow-programs")
+	runLocalIn(t, second, runs+"/resumed", packages, "--resume", runs+"/stopped", "--allow-programs")
 	if got, want := digestOf(t, runs+"/resumed"), digestOf(t, runs+"/whole"); got != want {
 		t.Errorf("state digest %s; want %s", got, want)
+	}
+}
+
+// TestLibraryChangesTheFolder: an installed library reads a file and then enters a subfolder, which
+// a head start does before the job's folders are known. The program must stay in that subfolder.
+func TestLibraryChangesTheFolder(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	const checksScale = "import library\nassert open('scale.txt').read() == '3'\n"
+	file := writeProgram(t, checksScale+fetching, "steps: 8", "")
+	packages := filepath.Join(t.TempDir(), "site-packages")
+	first, second, runs := t.TempDir(), t.TempDir(), t.TempDir()
+	for path, text := range map[string]string{
+		packages + "/library.py":   "import os\nopen('name.txt').read()\nos.chdir('inner')\n",
+		first + "/name.txt":        "",
+		first + "/scale.txt":       "7",
+		first + "/inner/scale.txt": "3",
+	} {
+		noError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		noError(t, os.WriteFile(path, []byte(text), 0o644))
+	}
+	runLocalIn(t, first, runs+"/whole", packages, file, withoutLogs)
+	runLocalIn(t, first, runs+"/stopped", packages, file, withoutLogs, "--stop-at=2")
+	runLocalIn(t, second, runs+"/resumed", packages, "--resume", runs+"/stopped", "--allow-programs")
+	if got, want := digestOf(t, runs+"/resumed"), digestOf(t, runs+"/whole"); got != want {
+		t.Errorf("state digest %s; want %s", got, want)
+	}
+}
+
+// withoutLogs is the flag with which fetching writes no log.
+const withoutLogs = "--set=what.program.config.logs=false"
+
+// runLocalIn runs ringleader local in a working directory, with a folder of installed packages.
+func runLocalIn(t *testing.T, folder, run, packages string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, append([]string{"local", "--workers=2", "--lanes=1", "--dir", run}, args...)...)
+	cmd.Dir = folder
+	cmd.Env = append(cmd.Environ(), "PYTHONPATH="+packages)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", filepath.Base(run), err, out)
 	}
 }

@@ -2,6 +2,7 @@ package program
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -29,7 +30,11 @@ import (
 // movedWords begin the note about such a move.
 const movedWords = "the program runs in the working directory "
 
-// NamesDirectory reports whether a note says that a program has left its usual working directory.
+// returnedNote is the note about a program that could not load after a move.
+const returnedNote = movedWords + "in which it was started, because it lacks a permission in the folder " +
+	"that has its data. Check that it reads the same files in both."
+
+// NamesDirectory reports whether a note is about the choice of a program's working directory.
 func NamesDirectory(note string) bool { return strings.HasPrefix(note, movedWords) }
 
 // lacksPermission reports whether a program has failed as in a folder that it may not write.
@@ -49,30 +54,43 @@ func (o *Options) readFolders() job.WorkingFolders {
 // prepareFiles gives an interpreter its working directory and the job's stored files. It returns a
 // note if the directory has changed.
 func (l loader) prepareFiles(ctx context.Context) (note string, _ error) {
+	note, err := l.enterDirectory(ctx)
+	if err != nil || l.options.served == nil {
+		return note, err
+	}
+	return note, l.call(ctx, *l.options.served, nil)
+}
+
+// errOutdatedHeadStart says that the program needs a new interpreter. Changing the folder after the
+// imports would undo a library's own change, and would not change what a library has read there.
+var errOutdatedHeadStart = errors.New("the head start has run its imports in another working directory")
+
+func (l loader) enterDirectory(ctx context.Context) (note string, _ error) {
+	request := pyproc.EnterDirectoryRequest{Paths: []string{}, Folders: []string{}}
 	o := l.options
-	if recorded := o.readFolders(); recorded.Paths != "" {
+	if recorded := o.readFolders(); recorded.Paths != "" && !o.keepsDirectory {
 		folders := []string{recorded.Opened, recorded.Resumed}
 		if isCommand := o.Job == ""; isCommand {
 			here, _ := os.Getwd() // a removed one has no files
 			folders = append(folders, here)
 		}
-		folders = slices.DeleteFunc(folders, func(folder string) bool { return folder == "" })
-		if o.keepsDirectory {
-			folders = []string{} // a head start may have moved, and must return
-		}
-		request := pyproc.EnterDirectoryRequest{Paths: recorded.ListPaths(), Folders: folders}
-		var entered struct{ Folder, Missing string }
-		if err := l.call(ctx, request, &entered); err != nil {
-			return "", err
-		}
-		if entered.Folder != "" {
-			note = fmt.Sprintf("%s%s, because its usual one lacks %q", movedWords, printable.Escape(entered.Folder), entered.Missing)
-		}
+		request.Paths = recorded.ListPaths()
+		request.Folders = slices.DeleteFunc(folders, func(folder string) bool { return folder == "" })
 	}
-	if o.served == nil {
-		return note, nil
+	var entered struct {
+		Folder, Missing string
+		Outdated        bool
 	}
-	return note, l.call(ctx, *o.served, nil)
+	if err := l.call(ctx, request, &entered); err != nil {
+		return "", err
+	}
+	if entered.Outdated {
+		return "", errOutdatedHeadStart
+	}
+	if entered.Folder == "" {
+		return "", nil
+	}
+	return fmt.Sprintf("%s%s, because its usual one lacks %q", movedWords, printable.Escape(entered.Folder), entered.Missing), nil
 }
 
 func (p *Program) noteDirectory() {

@@ -3,6 +3,7 @@ package program
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
@@ -19,7 +20,8 @@ func TestProgramReturnsFromAFolderThatItMayNotWrite(t *testing.T) {
 	} {
 		o := optionsFor(pythontest.NumPy(t), prefix+regression)
 		o.Files.Folders = job.NewWorkingFolders(opened, []string{"rows.npy"})
-		if p := open(t, o); (p.moved != "") != moves {
+		p := open(t, o)
+		if strings.Contains(p.moved, opened) != moves || (p.moved == returnedNote) == moves {
 			t.Errorf("after %q: note %q, expected a move: %v", prefix, p.moved, moves)
 		}
 	}

@@ -30,6 +30,11 @@ func openProgram(ctx context.Context, o *Options) (*pyproc.Process, Description,
 		return nil, Description{}, nil, err
 	}
 	d, first, err := loadProgram(ctx, opener, &patient)
+	if errors.Is(err, errOutdatedHeadStart) {
+		opener.End()
+		patient.refuseHeadStarts()
+		return openProgram(ctx, &patient)
+	}
 	if err != nil {
 		err = endProcessAfter(ctx, opener, err)
 		if errors.Is(err, errLacksThreads) && !o.isApart {
@@ -38,13 +43,21 @@ func openProgram(ctx context.Context, o *Options) (*pyproc.Process, Description,
 		}
 		if d.moved != "" && lacksPermission(err) { // the program may fetch its missing files itself
 			patient.keepsDirectory = true
+			patient.refuseHeadStarts()
 			if opener, d, first, again := openProgram(ctx, &patient); again == nil {
+				d.moved = returnedNote
 				return opener, d, first, nil
 			}
 		}
 		return nil, d, nil, err
 	}
 	return opener, d, first, nil
+}
+
+// refuseHeadStarts makes obtainInterpreter start a new interpreter.
+func (o *Options) refuseHeadStarts() {
+	o.takeInterpreter = nil
+	o.Lender = nil
 }
 
 // obtainInterpreter prefers one that a Lender has prepared.

@@ -22,7 +22,8 @@ type ServeFilesRequest struct {
 func (ServeFilesRequest) Op() string { return "serve_files" }
 
 // EnterDirectoryRequest makes the interpreter change to the first of Folders that has all Paths,
-// unless its working directory has them. It comes before a ServeFilesRequest.
+// unless its working directory has them. It comes before a ServeFilesRequest. A second one changes
+// nothing, and reports whether the first choice is outdated.
 type EnterDirectoryRequest struct {
 	Paths   []string `json:"paths"`
 	Folders []string `json:"folders"`

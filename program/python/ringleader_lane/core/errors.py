@@ -21,8 +21,9 @@ class Code:
     file = ""  # of the program
     folder = ""  # empty: the program has only its file
     is_project = False  # the folder is what.program.project
-    moved_to = ""  # the working directory, if it is not the usual one
-    moved_from = ""  # the usual one, in that case
+    usual_directory = ""  # the working directory in which the process has started
+    first_choice: str | None = None  # the folder of the first answer of enter_directory
+    moved_to = ""  # that folder without symbolic links; empty: the program has stayed
     called = ""  # the function that this process has called last
 
 

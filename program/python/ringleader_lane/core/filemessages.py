@@ -24,6 +24,7 @@ class EnterDirectoryRequest(TypedDict):
 class Entered(TypedDict):
     folder: str  # empty: the working directory stays
     missing: str  # a path that the earlier one lacks
+    outdated: bool  # a head start has run its imports in another folder
 
 
 class Package(TypedDict):

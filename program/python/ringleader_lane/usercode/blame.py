@@ -46,7 +46,7 @@ def is_denied_after_move(error: BaseException) -> bool:
         return False
     if not Code.moved_to or not isinstance(error.filename, (str, os.PathLike)):
         return False
-    path = os.path.join(Code.moved_to, os.fsdecode(error.filename))
+    path = os.path.normpath(os.path.join(Code.moved_to, os.fsdecode(error.filename)))
     return path.startswith(Code.moved_to + "/")
 
 
@@ -84,8 +84,8 @@ def advise(error: BaseException) -> str:  # noqa: PLR0911  one for each kind
     if is_denied_after_move(error):
         return (
             f"; the program runs in {Code.moved_to} to read its relative paths, want the "
-            "permission there, an absolute path for this file, or job submit --open-on-worker if "
-            "the program fetches its own data"
+            "permission there, an absolute path for this file, a copy of its data in the usual "
+            "working directory, or job submit --open-on-worker if the program fetches its own data"
         )
     if isinstance(error, PermissionError) and os.path.dirname(str(error.filename)) in TEMPORARY:
         return "; a worker's sandbox may close this folder, want a path below os.environ['TMPDIR']"

@@ -128,26 +128,31 @@ def list_relative() -> list[str]:
 def enter_directory(paths: list[str], folders: list[str]) -> Entered:
     """Changes to the first folder that has all relative paths, unless the usual one does.
 
-    A head start has made this choice once before. It is undone, since the folders may have changed.
+    A head start is asked again after its imports. Those may have used the working directory, or
+    changed it, so the second call only reports whether the first choice still holds.
     """
-    if Code.moved_from:
-        with contextlib.suppress(OSError):  # it may have inherited a folder that it cannot enter
-            change_directory(Code.moved_from)
-            Code.moved_from = Code.moved_to = ""
-    missing = [path for path in paths if not os.path.exists(path)]
+    if Code.first_choice is not None:
+        entered = choose_directory(Code.usual_directory, paths, folders)
+        entered["outdated"] = entered["folder"] != Code.first_choice
+        return entered
+    with contextlib.suppress(FileNotFoundError):  # it has been removed
+        Code.usual_directory = os.getcwd()
+    # The program may have inherited a folder that it cannot reach by its absolute path.
+    entered = choose_directory(os.curdir, paths, folders)
+    Code.first_choice = entered["folder"]
+    if entered["folder"]:
+        os.chdir(entered["folder"])
+        os.environ["PWD"] = entered["folder"]
+        Code.moved_to = os.getcwd()
+    return entered
+
+
+def choose_directory(usual: str, paths: list[str], folders: list[str]) -> Entered:
+    missing = [path for path in paths if not os.path.exists(os.path.join(usual, path))]
     for folder in folders if missing else ():
         if all(os.path.exists(os.path.join(folder, path)) for path in paths):
-            with contextlib.suppress(FileNotFoundError):  # the usual one has been removed
-                Code.moved_from = os.getcwd()
-            change_directory(folder)
-            Code.moved_to = os.getcwd()
-            return {"folder": folder, "missing": missing[0]}
-    return {"folder": "", "missing": ""}
-
-
-def change_directory(folder: str) -> None:
-    os.chdir(folder)
-    os.environ["PWD"] = folder
+            return {"folder": folder, "missing": missing[0], "outdated": False}
+    return {"folder": "", "missing": "", "outdated": False}
 
 
 def list_read() -> list[str]:
