@@ -26,6 +26,10 @@ import (
 // later steps use. Comparing the recorded paths of both folders would not make it safe to stay, or
 // to return after the write: they include neither the files that the program only tests for, nor
 // those that it first opens in a later step.
+//
+// The choice ignores the content of files, and a changed one only causes a warning. A program may
+// rewrite a file that it has read, such as its best score. If that kept it out of the folder, it
+// would lose all its other files at the next restart of its worker.
 
 // movedWords begin the note about such a move.
 const movedWords = "the program runs in the working directory "
