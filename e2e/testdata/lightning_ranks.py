@@ -62,3 +62,6 @@ if trainer.is_global_zero:
     best = {Path(file).name: f"{score:.4f}" for file, score in saver.best_k_models.items()}
     left = [f"{model.level.item():.4f}", best, remember.batches, remember.folder == str(out)]
     (out / "result").write_text(json.dumps(left))
+if torch.distributed.is_initialized():  # Gloo's threads may abort a process that just exits
+    torch.distributed.barrier()
+    torch.distributed.destroy_process_group()
