@@ -97,8 +97,13 @@ func (s *site) continueDailyLogs() []string {
 		fmt.Sprint(s.requestItems(model, `{"user": "u7", "skip_actions": ["buy"], "count": 3}`)),
 		// Similar items have nearly equal scores, whose order may depend on the processor.
 		fmt.Sprint(slices.Sorted(slices.Values(s.requestItems(ranker, candidates)))),
-		s.selectValues(s.readFile("market-next/growth/ranking.json"), `^\.(impressions|requests|labels|counters)`),
 	}
+	// Before 0.13, a data set that had gained days described its impressions in a file of its own.
+	described, fields := "market-next/dataset.json", `^\.ranking\.(impressions|requests|labels|counters)`
+	if _, err := os.Stat(filepath.Join(s.dir, "market/growth/ranking.json")); err == nil {
+		described, fields = "market-next/growth/ranking.json", `^\.(impressions|requests|labels|counters)`
+	}
+	observed = append(observed, s.selectValues(s.readFile(described), fields))
 	for _, name := range []string{"logs", "imported", "restored", "entered"} {
 		observed = append(observed, s.selectValues(s.readFile("market-next/growth/"+name+".json"), ".*"))
 	}

@@ -81,6 +81,8 @@ func TestRecord(t *testing.T) {
 	s.recordDailyLogs()
 	s.recordRestoredCluster()
 	s.recordStoredFiles()
+	s.recordFeatures()
+	s.recordMovedStores()
 	s.recordSequels(&r)
 	for name := range planeJobs {
 		s.recordRuns(&r, name, describePlaneJob(name))

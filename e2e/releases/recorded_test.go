@@ -16,7 +16,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4", "277d312f", "8826288f"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4", "277d312f", "8826288f", "d5c13a5f"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
@@ -87,6 +87,7 @@ func TestRecordedVersions(t *testing.T) {
 				s.keepRemovals(r)
 			}
 			s.checkSequel(r, "logs")
+			s.checkSequel(r, "features")
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
 			s.runCommand("coordinator restore backup --data-dir restored")
@@ -95,6 +96,7 @@ func TestRecordedVersions(t *testing.T) {
 			s.finishJobs(r, s.describeClass(python) == r.Class)
 			s.checkSequel(r, "restored")
 			s.checkSequel(r, "stored")
+			s.checkSequel(r, "moved")
 		})
 	}
 }

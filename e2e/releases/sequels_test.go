@@ -17,6 +17,8 @@ var sequels = map[string]sequel{
 	"logs":     (*site).continueDailyLogs,
 	"restored": (*site).continueRestoredCluster,
 	"stored":   (*site).continueStoredFiles,
+	"features": (*site).continueFeatures,
+	"moved":    (*site).continueMovedStores,
 }
 
 func (s *site) recordSequels(r *record) {
