@@ -98,21 +98,21 @@ type layout struct {
 	n, members, chunk int // n and chunk are numbers of elements
 }
 
-// minSplitBytes is the smallest chunk for which Config.SplitSegments cuts a segment. The frames of
-// smaller chunks would cost more than idle links.
+// minSplitBytes is the smallest chunk for which newLayout cuts a segment. The frames of smaller
+// chunks would cost more than idle links.
 const minSplitBytes = 64 << 10
 
 // longSegment is the size in bytes of a segment that travels longer than the latency of a link: 168
 // microseconds at 25 Gbit/s. TestScale simulates rings with it.
 const longSegment = 512 << 10
 
-// newLayout divides n elements of the given size in bytes.
+// newLayout divides n elements of the given size in bytes. It cuts a segment into at least two
+// chunks unless it is short. A member then forwards the first chunk while it receives the second,
+// and no link stands idle.
 func newLayout(cfg Config, n, size int) layout {
 	p := layout{n: n, members: cfg.Size, chunk: cfg.ChunkBytes / size}
-	if cfg.SplitSegments {
-		longest := (n + cfg.Size - 1) / cfg.Size
-		p.chunk = min(p.chunk, max((longest+1)/2, minSplitBytes/size))
-	}
+	longest := (n + cfg.Size - 1) / cfg.Size
+	p.chunk = min(p.chunk, max((longest+1)/2, minSplitBytes/size))
 	return p
 }
 

@@ -93,7 +93,7 @@ func benchmarkInPlace[T allreduce.Number](b *testing.B, members int, way string)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2 * members))
 	regions, words := newRegions[T](b, members, n)
 	windows := newWindows(b, members, 0)
-	rg := newGRPCNetOn(b, members, true).ring(b, members, func(c *allreduce.Config) { c.SplitSegments = true })
+	rg := newGRPCNetOn(b, members, true).ring(b, members, nil)
 	for r, g := range rg.groups {
 		if windows[r].Largest = bucket * int(unsafe.Sizeof(T(0))); way != "ring" {
 			g.AllowOnePass(2)

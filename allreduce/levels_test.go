@@ -135,7 +135,7 @@ func TestSumInLevels(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, shape := range [][3]int{{2, 2, 0}, {2, 4, 3}, {3, 2, 1}, {3, 3, 0}, {5, 2, 0}} {
 		machines, each := shape[0], shape[1]
-		l := newLeveled(t, machines, each, shape[2], func(c *allreduce.Config) { c.SplitSegments = machines%2 == 0 })
+		l := newLeveled(t, machines, each, shape[2], nil)
 		l.connect(t)
 		for step, n := range []int{0, 1, machines*each - 1, 1000 + random.IntN(1000), machines<<18 + 1 + random.IntN(1000)} {
 			data, want := make([][]int32, machines*each), make([]int32, n)

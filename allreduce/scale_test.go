@@ -68,7 +68,7 @@ func simulateSum(t *testing.T, net network, members, elements int) (took time.Du
 		groups := make([]*Group, members)
 		for i := range groups {
 			cfg := DefaultConfig()
-			cfg.Rank, cfg.Size, cfg.SplitSegments = ringleader.Rank(i), members, true
+			cfg.Rank, cfg.Size = ringleader.Rank(i), members
 			cfg.Hang, cfg.Assemble = time.Hour, time.Hour
 			g, err := NewGroup(cfg, links[i], links[(i+members-1)%members])
 			if err != nil {

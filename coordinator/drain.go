@@ -138,8 +138,7 @@ func (s *drainService) UndrainWorker(
 	}
 	switch w, attached := l.public.Load().attached[req.Id]; {
 	case !attached:
-		return nil, status.Error(codes.NotFound, "no drained worker with this id waits. Start the worker. "+
-			`If it runs an earlier version, remove the file "drained" in its --dir`)
+		return nil, status.Error(codes.NotFound, "no drained worker with this id waits. Start the worker")
 	case w.draining:
 		return nil, status.Error(codes.FailedPrecondition, "the worker is still leaving; it can be undrained after its next start")
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-const unreadable = `read canonical job: json: unknown field "groups"`
+const unable = "no module named groups"
 
 func (c *cluster) startOlderWorker(id string) *fakeWorker {
 	return c.attachFake(&fakeWorker{id: id, older: true}, id+"-1")
@@ -23,9 +23,9 @@ func (f *fakeWorker) answerPrepare(err string) {
 }
 
 // TestOlderWorkers: two workers of an earlier version are the largest class. They get a job only if
-// they can read it.
+// they can prepare it.
 func TestOlderWorkers(t *testing.T) {
-	for answer, want := range map[string]string{"": "[a b]", unreadable: "[c]"} {
+	for answer, want := range map[string]string{"": "[a b]", unable: "[c]"} {
 		testCluster(t, 1, func(t *testing.T, c *cluster) {
 			a, b, _ := c.startOlderWorker("a"), c.startOlderWorker("b"), c.startWorker("c")
 			c.waitFor("all are attached", func() bool { return countAttached(c) == 3 })
@@ -41,18 +41,6 @@ func TestOlderWorkers(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestOnlyOlderWorkers: the reason of a job that no worker can read names the worker's version.
-func TestOnlyOlderWorkers(t *testing.T) {
-	testCluster(t, 1, func(t *testing.T, c *cluster) {
-		w := c.startOlderWorker("a")
-		j := c.submitJob("", newSpec(t, workerRange(1, 1)))
-		w.answerPrepare(unreadable)
-		if got := c.waitForState(j.Id, rpcpb.JobState_JOB_STATE_FAILED).Reason; !strings.Contains(got, "a later version than the worker's (older)") {
-			t.Errorf("reason %q", got)
-		}
-	})
 }
 
 // TestOlderWorkerIsAskedAgain: a worker that gets another job while it prepares does not answer.
@@ -76,29 +64,11 @@ func TestOlderWorkerIsAskedAgain(t *testing.T) {
 	})
 }
 
-// TestMemberCannotReadJob: earlier versions report as a failure of the job that they cannot read
-// it. They may replace a lost member without a preparation.
-func TestMemberCannotReadJob(t *testing.T) {
+// TestMemberIsToldToFork: the assignment names the fork, and only notes of members reach the
+// history.
+func TestMemberIsToldToFork(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {
-		old, other := c.startWorker("a"), c.startWorker("b")
-		c.waitFor("both are attached", func() bool { return countAttached(c) == 2 })
-		j := c.submitJob("", newSpec(t, workerRange(1, 1)))
-		a := old.waitForAssign()
-		old.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_JobFailed{JobFailed: &rpcpb.JobFailed{JobId: j.Id, Generation: a.Generation, Error: unreadable}}})
-		old.reportLeft(a, -1, rpcpb.LeftReason_LEFT_REASON_FAULT, "", unreadable)
-		other.waitForAssign()
-		if got := c.getJob(j.Id).Reason; !strings.Contains(got, "worker a cannot train it: "+unreadable) {
-			t.Errorf("reason %q", got)
-		}
-	})
-}
-
-// TestOlderWorkerGetsNoFork: it would keep the settings of the source. A worker of this version is
-// told to fork, and its notes reach the history.
-func TestOlderWorkerGetsNoFork(t *testing.T) {
-	testCluster(t, 1, func(t *testing.T, c *cluster) {
-		a, b, w := c.startOlderWorker("a"), c.startOlderWorker("b"), c.startWorker("c")
-		c.waitFor("all are attached", func() bool { return countAttached(c) == 3 })
+		w := c.startWorker("c")
 		spec := newSpec(t, func(s *job.Spec) { *s = parseProgramJob(t, s.How.Store) })
 		j, err := c.tool.Submit(t.Context(), &rpcpb.SubmitJobRequest{
 			Spec: spec, ResumeUrl: "file:///elsewhere/step-00000001-0123abcd", ResumeStep: 1, Fork: true,
@@ -106,17 +76,17 @@ func TestOlderWorkerGetsNoFork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.answerPrepare("")
-		b.answerPrepare("")
 		if assign := waitForMessage(w, (*rpcpb.AttachResponse).GetAssign); !assign.Fork || len(assign.Members) != 1 {
 			t.Errorf("assignment %v; want a fork by c alone", assign)
 		}
+		a := c.startOlderWorker("a")
+		c.waitFor("both are attached", func() bool { return countAttached(c) == 2 })
 		for f, text := range map[*fakeWorker]string{w: "of a member", a: "of a stranger"} {
 			f.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: j.Id, Text: text}}})
 		}
 		synctest.Wait()
 		told := fmt.Sprint(c.getJob(j.Id).Events)
-		if !strings.Contains(told, "upgrade the worker") || !strings.Contains(told, "note: of a member") || strings.Contains(told, "stranger") {
+		if !strings.Contains(told, "note: of a member") || strings.Contains(told, "stranger") {
 			t.Errorf("history %s", told)
 		}
 	})

@@ -10,9 +10,9 @@ import (
 )
 
 // scripts/deploy/slurm-pool.sh tests pool.sh with a real Slurm, which has a single cluster. Here
-// shell functions record the calls, and ringleader has the flags of version 0.9.
+// shell functions record the calls.
 const callPoolTwice = `
-ringleader() { [[ $* != *--max* ]] && echo 5; }
+ringleader() { [[ $* = *"--max 2"* ]] && echo 5; }
 sbatch() { echo "$*" >> calls; wc -l < calls; }
 squeue() { echo "CLUSTER: $WHERE"; [ "${SLURM_CLUSTERS:-}" != "$WHERE" ] || awk '{print NR, "PENDING Priority"}' calls; }
 export -f ringleader sbatch squeue
@@ -51,7 +51,7 @@ func TestPoolScriptReadsTheFlagsOfSbatch(t *testing.T) {
 // callPoolAndWorker calls pool.sh, and runs the job that it submits. It prints the arguments of
 // `worker wanted` and of the worker.
 const callPoolAndWorker = `
-ringleader() { [[ $* = *--help* ]] || { echo "$*" >&2; echo 1; }; }
+ringleader() { echo "$*" >&2; echo 1; }
 sbatch() { SLURM_JOB_ID=1 bash "${@: -2}" >/dev/null 9>&- && echo 1; }
 srun() { "$@"; }
 squeue() { :; }

@@ -8,9 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -41,15 +38,12 @@ type demandRow struct {
 	Wanted, Present int
 }
 
-// listDemand returns a row for each kind of device that is wanted or present. It returns none if
-// the leader is too old to know the demand.
+// listDemand returns a row for each kind of device that is wanted or present.
 func listDemand(ctx context.Context, s *session, workers []*rpcpb.WorkerInfo) (rows []demandRow, err error) {
 	for _, device := range []string{"cuda", "cpu"} {
 		row := demandRow{Device: device}
 		row.Wanted, err = s.CountWanted(ctx, &rpcpb.GetDemandRequest{Device: device, AnyLabels: true})
-		if status.Code(err) == codes.FailedPrecondition {
-			return nil, nil
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 		for _, w := range workers {

@@ -65,7 +65,7 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 		if tr.onePass {
 			group.AllowOnePass(2)
 		}
-		work := engine.Work{Reorder: true, Gather: true, Await: func(do func(context.Context)) error { do(t.Context()); return nil }}
+		work := engine.Work{Await: func(do func(context.Context)) error { do(t.Context()); return nil }}
 		for s := r; s < tr.source.program.options.What.Shards; s += len(g) {
 			work.Shards = append(work.Shards, ringleader.Shard(s))
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// isFork tells whether the checkpoint that the generation loads is the source of a fork. Commands
-// and coordinators of earlier versions do not say so, but only --fork lets a job load the
-// checkpoint of another digest.
+// isFork tells whether the checkpoint that the generation loads is the source of a fork. The
+// assignment does not say so if the job continues a checkpoint whose digest an earlier version has
+// computed in another way: see isFormerJob in package backends.
 func (g *generation) isFork(st *checkpoints.State) bool {
 	return g.assign.Fork || st.Job != g.spec.What.Digest()
 }

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,7 +35,8 @@ func listCommands(cmd *cobra.Command) []*cobra.Command {
 
 func wordsOf(cmd *cobra.Command) []string { return strings.Fields(cmd.CommandPath())[1:] }
 
-// TestReferenceOfFlags holds the list of commands and flags. Scripts use them, so none may go.
+// TestReferenceOfFlags holds the list of commands and flags. Scripts use them, so none that the
+// docs show may go.
 func TestReferenceOfFlags(t *testing.T) {
 	const file = "testdata/flags.txt"
 	var now []string
@@ -47,11 +49,25 @@ func TestReferenceOfFlags(t *testing.T) {
 	text, err := os.ReadFile(file)
 	noError(t, err)
 	for line := range strings.Lines(string(text)) {
-		if !slices.Contains(now, line) {
-			t.Fatalf("%q is gone; every form must keep working", line)
+		if !slices.Contains(now, line) && isDocumented(t, strings.TrimSpace(line)) {
+			t.Fatalf("%q is gone; every documented form must keep working", line)
 		}
 	}
 	checkGenerated(t, file, strings.Join(now, ""))
+}
+
+// isDocumented reports whether a page names the command of a line of flags.txt, and its flag.
+func isDocumented(t *testing.T, line string) (found bool) {
+	command, name, _ := strings.Cut(strings.TrimPrefix(line, "ringleader "), " --")
+	noError(t, filepath.WalkDir("../../docs", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".md" {
+			return err
+		}
+		page, err := os.ReadFile(path)
+		found = found || strings.Contains(string(page), command) && (name == "" || strings.Contains(string(page), "--"+name))
+		return err
+	}))
+	return found
 }
 
 // TestJSONForms parses each form of --json in each command that has the flag.

@@ -19,8 +19,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/internal/identity"
@@ -146,15 +144,9 @@ func (c *Client) List(ctx context.Context) ([]*rpcpb.JobInfo, error) {
 	return out.GetJobs(), err
 }
 
-const errNoFilter = "list jobs: the leader is of a version that selects jobs only by state and owner; upgrade the coordinators"
-
 // ListPage returns the jobs that a request selects, without their histories.
 func (c *Client) ListPage(ctx context.Context, req *rpcpb.ListJobsRequest) (*rpcpb.ListJobsResponse, error) {
-	out, err := callLeader(ctx, c, "list jobs", rpcpb.CoordinatorServiceClient.ListJobs, req)
-	if err == nil && proto.Size(req.GetFilter()) > 0 && !out.Filtered {
-		return nil, &answerError{status.New(codes.FailedPrecondition, errNoFilter), errNoFilter}
-	}
-	return out, err
+	return callLeader(ctx, c, "list jobs", rpcpb.CoordinatorServiceClient.ListJobs, req)
 }
 
 // Get returns the present state of a job. This and the other calls about a job take its id or its

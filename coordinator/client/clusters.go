@@ -3,21 +3,14 @@ package client
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// AreDifferentClusters reports whether a restore from a backup separates two coordinators. A
-// version before 0.11 forgets the id of its cluster, so two coordinators also belong together if
-// one of them lists the other as a member.
+// AreDifferentClusters reports whether a restore from a backup separates two coordinators.
 func AreDifferentClusters(a, b *rpcpb.ClusterResponse) bool {
-	return a.Member && b.Member && a.ClusterId != b.ClusterId && !listsMember(a, b.SelfId) && !listsMember(b, a.SelfId)
-}
-
-func listsMember(r *rpcpb.ClusterResponse, id string) bool {
-	return slices.ContainsFunc(r.Coordinators, func(n *rpcpb.CoordinatorInfo) bool { return n.Id == id })
+	return a.Member && b.Member && a.ClusterId != b.ClusterId
 }
 
 // ReportReplaced tells a coordinator of a restored cluster that the caller, a coordinator at the

@@ -29,7 +29,7 @@ func DescribeForgotten(f *rpcpb.ForgottenJob) string {
 	text += ", which this cluster does not know"
 	switch {
 	case f.Store == "":
-		return text + "; they are too old to store its state or to name its store. " +
+		return text + "; they have not named its store. " +
 			"To continue from its newest checkpoint, run: ringleader job submit --resume STORE"
 	case f.StoreGone:
 		return text + "; they have stored nothing: " + f.Error

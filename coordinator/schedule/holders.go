@@ -34,8 +34,7 @@ func (k *cluster) findHolders(c *claim, ids []string) (step int64, holders []str
 	return step, byStep[step]
 }
 
-// isAhead reports whether a member has completed an update that another member has left without. A
-// worker without a digest is of an earlier version, and would not discard its state.
+// isAhead reports whether a member has completed an update that another member has left without.
 func (k *cluster) isAhead(c *claim, worker string) bool {
 	ahead, g := k.v.Workers[worker].Holding, state.Current(c.Job)
 	return ahead.Digest != "" && ahead.Step > g.ResumeStep && slices.ContainsFunc(g.Members, func(m *logpb.Member) bool {
@@ -81,12 +80,6 @@ func (k *cluster) isTrusted(c *claim, g *logpb.Generation, worker string) bool {
 	h, rank := k.v.Workers[worker].Holding, int32(state.RankIn(g, worker))
 	if rank < 0 || state.IsDisputed(c.Job, g) || slices.Contains(g.Doubted, rank) {
 		return false
-	}
-	if h.Digest == "" && slices.Contains(g.Discards, rank) {
-		// An earlier version keeps its state until it has another. Only a step shows that it has.
-		done := k.v.Steps[c.Id]
-		return done.Generation == g.Number && done.Step > g.ResumeStep ||
-			c.Mark.GetGeneration() == g.Number && c.Mark.GetStep() > g.ResumeStep
 	}
 	return h.OpenDigest == "" || k.isSettled(c, g, worker)
 }

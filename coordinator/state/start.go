@@ -6,10 +6,6 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// StartsVersion is the version of the log from which a job continues an earlier attempt that a
-// worker finds in its store.
-const StartsVersion = 8
-
 // AwaitsStart reports whether a worker should look into the job's store before its first
 // generation.
 func AwaitsStart(j *logpb.Job) bool {

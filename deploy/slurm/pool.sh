@@ -139,9 +139,8 @@ sed -n 's/^[^ ]* [^ ]* PENDING //p' <<<"$jobs" | sort | uniq -c | while read -r 
   echo "$name: $count pending: $reason"
 done
 
-kind=(--device "$device" --class "${RINGLEADER_POOL_CLASS:-}" "${labels[@]}" "--label=pool-id=$RINGLEADER_POOL_ID")
+kind=(--device "$device" --max "$max" --class "${RINGLEADER_POOL_CLASS:-}" "${labels[@]}" "--label=pool-id=$RINGLEADER_POOL_ID")
 [[ " ${flags[*]} " =~ \ --(allow|only)-programs(=true)?\  ]] || kind+=(--no-programs)
-[[ $(ringleader worker wanted --help) != *--max* ]] || kind+=(--max "$max") # version 0.9 lacks the flag
 wanted=$(ringleader worker wanted "${kind[@]}")
 have=$(awk 'NF && $3 != "COMPLETING"' <<<"$jobs" | wc -l)
 goal=$((wanted < max ? wanted : max))

@@ -102,11 +102,7 @@ continue_later() {
 }
 trap continue_later TERM
 
-# The job continues from its store by itself. Only checkpoints from before version 0.9, which record no origin, need --resume.
-resume=()
-if [ -z "$(find "$run/store/" -maxdepth 2 -name origin.json -print -quit 2>/dev/null)" ] && ringleader checkpoint list "$run/store" >/dev/null 2>&1; then
-  resume=(--resume "$run/store")
-fi
+# The job continues from its store by itself.
 ringleader job submit "$job" --set how.store="$run/store" ${RINGLEADER_DEVICE:+--set how.device=$device} --key "$SLURM_JOB_NAME" \
-  "${resume[@]}" --wait "${@:2}" &
+  --wait "${@:2}" &
 wait $!

@@ -177,7 +177,10 @@ func openGroups(t *testing.T, n int, longSums bool) []*allreduce.Group {
 	groups := make([]*allreduce.Group, n)
 	for r := range groups {
 		cfg := allreduce.DefaultConfig()
-		cfg.Generation, cfg.Rank, cfg.Size, cfg.SplitSegments = 1, ringleader.Rank(r), n, longSums
+		cfg.Generation, cfg.Rank, cfg.Size = 1, ringleader.Rank(r), n
+		if !longSums {
+			cfg.LongSegment = 0
+		}
 		cfg.Hang, cfg.Assemble = time.Minute, time.Minute // a member may wait for a processor
 		var next, prev allreduce.Link
 		if n > 1 {

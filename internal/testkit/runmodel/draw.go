@@ -80,10 +80,6 @@ func Draw(seed uint64, releases ...string) Sequence {
 		c.Source = "a"
 		c.StopAt = choose(r, 0, Steps-Period)
 		c.Release = release
-		if len(s.Actions) > 0 { // version 0.9 would take the checkpoints of an equal run over
-			c.Start = Fork
-			c.Source = "b"
-		}
 		s.Actions = append(s.Actions, Action{Train, c})
 	}
 	names := choose(r, []string{"dir1", "dir2", "dir3"}, []string{"key1", "key2", "key3"}, []string{"dir1", "dir2", "key1", "key2"})

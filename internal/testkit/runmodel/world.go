@@ -51,11 +51,9 @@ const (
 	Kill      Ending = "kill"
 )
 
-// The releases whose binaries may begin a sequence.
-const (
-	Release08 = "0.8"
-	Release09 = "0.9"
-)
+// Release08 stands for the stores of version 0.8, whose checkpoints have no origin. A World imitates
+// the commands that wrote them.
+const Release08 = "0.8"
 
 // Command is a call of `local`, or of `job submit`.
 type Command struct {
