@@ -103,7 +103,7 @@ func adviseOnMove(err error) error {
 		"as in what.program.config.NAME=PATH, what.program.file=PATH or how.python=PATH", err)
 }
 
-// TowersOfState is TowersOf for the state of any program.
+// TowersOfState returns a function that loads the towers of a program with a state.
 func TowersOfState(p *program.Program, st *checkpoints.State) func(context.Context) (model.Towers, error) {
 	return func(ctx context.Context) (model.Towers, error) { return p.NewEmbedderOfState(ctx, st) }
 }

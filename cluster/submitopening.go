@@ -18,7 +18,7 @@ func isUnopened(j *rpcpb.JobInfo) bool {
 	if j.Unpinned {
 		return true
 	}
-	spec, err := job.FromCanonical(j.Spec) // coordinators of earlier versions do not say
+	spec, err := job.FromCanonical(j.Spec)
 	return err == nil && spec.What.DataDigest == ""
 }
 

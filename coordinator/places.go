@@ -19,7 +19,7 @@ import (
 
 // Package claim has the rules for places. Coordinators apply them to the claims below Config.Stores
 // and to the stores of their own jobs. That gives a submitter an answer at once, decides races in a
-// bucket without conditional writes, and covers stores and workers of earlier versions.
+// bucket without conditional writes, and covers stores of earlier versions.
 
 // claimsLimit bounds the wait for the claims of one submission. A client gives the leader 3 s.
 const claimsLimit = time.Second

@@ -111,7 +111,7 @@ func (t *Trailer) paceLane(r ringleader.Rank) *int64 {
 // SetPace records the mean time that a member needs for a shard. It is only reported.
 func (t *Trailer) SetPace(r ringleader.Rank, d time.Duration) { *t.paceLane(r) = d.Microseconds() }
 
-// paceMark is a bit of a pace's lane. Pace ignores it, also in earlier versions: the factor 1000
+// paceMark is a bit of a pace's lane. Pace ignores it: the factor 1000
 // shifts it out.
 const paceMark = 1 << 62
 
@@ -119,7 +119,7 @@ const paceMark = 1 << 62
 func (t *Trailer) SetMark(r ringleader.Rank) { *t.paceLane(r) |= paceMark }
 
 // SetDistance records where a member has found the next one (allreduce.Distance). It uses the lane
-// of the pace, so it is for trailers outside of steps, in which earlier versions leave that lane 0.
+// of the pace, so it is for trailers outside of steps.
 func (t *Trailer) SetDistance(r ringleader.Rank, distance int64) { *t.paceLane(r) = distance }
 
 // OfferOnePass records that the member knows allreduce.Group.AllowOnePass. It uses the lane of the
@@ -129,9 +129,9 @@ func (t *Trailer) OfferOnePass() { t.lanes[laneTokens] = 1 }
 // revisionBits is the width of the counter of each revision. A gang has at most MaxShards members.
 const revisionBits = 64 - FractionBits
 
-// OfferRevision records that the member knows the first n revisions of the gang's protocol after
-// version 0.8. The lane of the users counts the members for each revision, so this method is for
-// the same trailers as SetDistance.
+// OfferRevision records that the member knows the first n revisions of the gang's protocol. The
+// lane of the users counts the members for each revision, so this method is for the same trailers
+// as SetDistance.
 func (t *Trailer) OfferRevision(n int) {
 	if n > 64/revisionBits {
 		t.addError("trailer revision %d: want at most %d", n, 64/revisionBits)

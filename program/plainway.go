@@ -15,7 +15,7 @@ import (
 )
 
 // A member that finds the usual way wrong marks the job. The trailer of that step tells the gang.
-// The store has the mark for resumed runs and for workers of version 0.7, and no step waits for it.
+// The store has the mark for resumed runs, and no step waits for it.
 // A worker that begins in the middle of a job takes the plain way until the store has answered,
 // which costs time and changes no bit.
 

@@ -3,8 +3,8 @@ package program
 import "github.com/ringleader-dev/ringleader/training"
 
 // A worker sums the first spans over the cluster while the program computes the others. Spans are
-// those of a gradient of floats. They also give the order of buckets with which a gang begins, and
-// which it keeps with a member of version 0.6, so they must stay as they are.
+// those of a gradient of floats. They also give the order of buckets with which a gang begins, so
+// they must be the same in all releases that may share a gang.
 const (
 	maxSpans = 16
 	minSpan  = 1 << 20 // elements: below, a message for each span costs more than it saves

@@ -44,8 +44,7 @@ type Identity struct {
 	Terms     *scoring.Terms  `json:"terms,omitempty"` // nil: the towers score alone
 	// TrendUsers is scoring.Catalogue.TrendUsers. It tells full trends from sampled ones.
 	TrendUsers int `json:"trend_users,omitempty"`
-	// Retired is dataset.Meta.RetiredKey. Version 0.9 would recommend retired items; it refuses a
-	// generation with this field, because it computes another name.
+	// Retired is dataset.Meta.RetiredKey.
 	Retired string `json:"retired,omitempty"`
 }
 
@@ -80,7 +79,7 @@ type Manifest struct {
 	Files    []checkpoints.FileInfo `json:"files"` // relative to the directory of the generation
 	Volatile Volatile               `json:"volatile"`
 	// Score describes the learned score; nil: there is none. It follows from the identity, and is
-	// no part of it, so that versions before 0.9 find the same name of the generation.
+	// no part of it, so that it does not change the name of the generation.
 	Score *scoring.Summary `json:"score,omitempty"`
 	// Listing is the dataset.Dataset.ListingKey with which Score was fitted.
 	Listing      string `json:"listing,omitempty"`

@@ -15,7 +15,7 @@ import (
 type counter struct {
 	n         atomic.Uint64
 	peerWaits atomic.Uint32 // how the peer sleeps until the counter changes; 0: it does not
-	hasFutex  atomic.Uint32 // 1 if the writing end knows waitsOnFutex, as earlier versions do not
+	hasFutex  atomic.Uint32 // 1 if the writing end knows waitsOnFutex; version 0.13 reads it
 	_         [64 - 16]byte
 }
 

@@ -37,7 +37,7 @@ type controlBlock struct {
 	headers [window][64]byte
 	nonce   [nonceBytes]byte
 
-	// Earlier versions neither read nor write the following fields: see region.go.
+	// For the following fields, see region.go.
 	mapped atomic.Uint64 // number of the region that the reading end has mapped last
 	places [window]place // set by the writing end
 }

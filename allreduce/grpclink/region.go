@@ -13,7 +13,7 @@ import (
 // A payload that lies in an allreduce.Region need not be copied to a slot. The sender names the
 // region beside the header of each such frame. The receiver maps a region when it sees it first,
 // and confirms that in the control block. From then on, the sender leaves the slots empty. A
-// receiver of an earlier version, or one that cannot map the region, never confirms.
+// receiver that cannot map the region never confirms.
 
 // place is where the payload of a frame lies. It is zero for a payload outside of a region.
 type place struct {

@@ -95,7 +95,6 @@ func (s *shares) cut(payload []byte, count int) (pieces [maxFlows][]byte) {
 	}
 	whole := float64(len(payload))
 	for i, w := range s.weights[:count] {
-		// With equal weights these are the sizes that a receiver of version 0.7 expects.
 		size := min(len(payload), (int(whole*w/total)+pieceAlign)&^(pieceAlign-1))
 		pieces[i], payload = payload[:size], payload[size:]
 	}

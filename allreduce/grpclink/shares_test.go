@@ -74,7 +74,7 @@ func TestIdleFlowsAreNotFast(t *testing.T) {
 	}
 }
 
-// TestEqualShares pins the pieces that a receiver of version 0.7 computes for itself.
+// TestEqualShares pins the pieces of flows with equal weights.
 func TestEqualShares(t *testing.T) {
 	s, payload := newShares(), make([]byte, allreduce.MaxPayload)
 	for n := 0; n <= len(payload); n += 1 + n/999 {

@@ -128,7 +128,7 @@ func (c *connection) keepsJob(ctx context.Context, id string) bool {
 }
 
 // updateMark writes a job's mark if the job is kept, and removes it otherwise. That is normally the
-// leader's task. `job keep` calls this if the leader cannot reach the store, or is too old to try.
+// leader's task. `job keep` calls this if the leader cannot reach the store.
 func updateMark(ctx context.Context, j *rpcpb.JobInfo) error {
 	spec, err := job.FromCanonical(j.Spec)
 	if err != nil {

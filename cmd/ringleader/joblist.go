@@ -26,7 +26,7 @@ import (
 type listFlags struct {
 	states      []string
 	owner, name string
-	filter      rpcpb.JobFilter // without the name, so that --name works with earlier coordinators
+	filter      rpcpb.JobFilter // without the name
 	limit       int
 }
 

@@ -75,23 +75,9 @@ A lower limit does not shrink running jobs.`,
 		if err := cl.SetQueue(ctx, q); err != nil {
 			return err
 		}
-		if share {
-			if err := checkSharing(ctx, cl, q.Name); err != nil {
-				return err
-			}
-		}
 		printNotes(cmd.ErrOrStderr(), describeQueueChange(before, q))
 		return nil
 	})
-}
-
-// checkSharing returns an error if the leader has ignored --share.
-func checkSharing(ctx context.Context, cl *client.Client, name string) error {
-	q, err := findQueue(ctx, cl, name)
-	if err == nil && !q.GetShare() {
-		err = exitcode.With(exitcode.Input, errors.New("--share: the leader is of a version that cannot do this; upgrade the coordinators"))
-	}
-	return err
 }
 
 func checkQuotas(flag string, workers map[string]int) error {

@@ -13,7 +13,7 @@ import (
 type Difference struct{ Flag, Own, Other string }
 
 // CompareSettings returns the differences between two coordinators. It skips the flags that one of
-// them is too old to report.
+// them does not report.
 func CompareSettings(own, other *rpcpb.ClusterResponse) (found []Difference) {
 	compare := func(flag, own, other string) {
 		if own != other {

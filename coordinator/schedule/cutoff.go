@@ -139,8 +139,7 @@ func (k *cluster) shunMachines(c *claim) {
 }
 
 // rejectNewcomers returns a gang that has ended to the members of the last gang that made a step,
-// if a join has failed and nothing else explains that. Probes do not find every fault, and versions
-// before 0.8 have none.
+// if a join has failed and nothing else explains that. Probes do not find every fault.
 func (k *cluster) rejectNewcomers(c *claim, g *gang) {
 	if c.madeStep || g.StoreOnly || !c.hasLinkFault(g) {
 		return

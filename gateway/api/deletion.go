@@ -11,7 +11,6 @@ type Deletion struct {
 	Key     string   `json:"key"`
 	Store   Removal  `json:"store"`
 	Archive *Removal `json:"archive,omitempty"` // of its project
-	// Owner and Queue are missing if the coordinators are of an earlier version.
 	Owner string `json:"owner,omitempty"`
 	Queue string `json:"queue,omitempty"`
 }

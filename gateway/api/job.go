@@ -21,7 +21,7 @@ type Job struct {
 	Key string `json:"key"`
 	// Owner is the person who submitted the job.
 	Owner string `json:"owner"`
-	// Queue is missing for the default queue, and if the coordinators are of an earlier version.
+	// Queue is missing for the default queue.
 	Queue string `json:"queue,omitempty"`
 	// Sweep is the key of the sweep that the job's key belongs to.
 	Sweep string `json:"sweep,omitempty"`
@@ -30,7 +30,7 @@ type Job struct {
 	// queued, running, paused, finishing, succeeded, failed, cancelled
 	State  string `json:"state"`
 	Reason string `json:"reason"`
-	// ReasonDetail is missing if the coordinators are of an earlier version.
+	// ReasonDetail is missing if the reason has no fields.
 	ReasonDetail Detail    `json:"reason_detail,omitzero"`
 	JobDigest    string    `json:"job_digest"`
 	Step         int64     `json:"step"`
@@ -102,8 +102,7 @@ type Generation struct {
 	Reason    string    `json:"reason"`
 	Created   time.Time `json:"created"`
 	Causes    []Cause   `json:"causes,omitempty"` // what Reason says
-	// RingTransport is auto or grpc. It is missing if the gang exchanges no gradients, and if the
-	// coordinators are of an earlier version.
+	// RingTransport is auto or grpc. It is missing if the gang exchanges no gradients.
 	RingTransport string `json:"ring_transport,omitempty"`
 }
 

@@ -1,8 +1,8 @@
 // Package hostprobe compares the arithmetic of the CPUs and C libraries with which programs prepare
 // their data and their first weights.
 //
-// A probe travels as text beside its job, because earlier versions refuse unknown fields in the
-// job itself. It only explains differences: a missing or unreadable probe has none.
+// A probe travels as text beside its job, because it must not decide whether two jobs are equal.
+// It only explains differences: a missing or unreadable probe has none.
 package hostprobe
 
 import (

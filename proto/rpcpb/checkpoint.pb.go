@@ -99,7 +99,7 @@ type PartsWritten struct {
 	// The member could not write its files, and has stopped trying. They are left to the member that
 	// writes the manifest.
 	Failed        *CheckpointFailed `protobuf:"bytes,9,opt,name=failed,proto3" json:"failed,omitempty"`
-	StandsIn      bool              `protobuf:"varint,10,opt,name=stands_in,json=standsIn,proto3" json:"stands_in,omitempty"` // the member can write the manifest, whatever its rank; false before version 0.8
+	StandsIn      bool              `protobuf:"varint,10,opt,name=stands_in,json=standsIn,proto3" json:"stands_in,omitempty"` // the member can write the manifest, whatever its rank
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,16 +207,15 @@ func (x *PartsWritten) GetStandsIn() bool {
 // ManifestWritten means that a member has completed and verified a checkpoint. The leader then
 // commits the checkpoint to the log.
 type ManifestWritten struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Checkpoint *CheckpointInfo        `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// Earlier versions send neither of these.
-	Evaluated     *Evaluated   `protobuf:"bytes,4,opt,name=evaluated,proto3" json:"evaluated,omitempty"`     // of this step, in case that its own message was lost
-	Stopped       string       `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`         // why the job ends before its last step
-	Inheritance   *Inheritance `protobuf:"bytes,6,opt,name=inheritance,proto3" json:"inheritance,omitempty"` // see Assign.inherit_url
-	Nan           string       `protobuf:"bytes,7,opt,name=nan,proto3" json:"nan,omitempty"`                 // the name of a tensor of the optimizer that has a NaN, or empty
-	Alone         bool         `protobuf:"varint,8,opt,name=alone,proto3" json:"alone,omitempty"`            // any member has completed the checkpoint without being asked; no parts were counted
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Checkpoint    *CheckpointInfo        `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Evaluated     *Evaluated             `protobuf:"bytes,4,opt,name=evaluated,proto3" json:"evaluated,omitempty"`     // of this step, in case that its own message was lost
+	Stopped       string                 `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`         // why the job ends before its last step
+	Inheritance   *Inheritance           `protobuf:"bytes,6,opt,name=inheritance,proto3" json:"inheritance,omitempty"` // see Assign.inherit_url
+	Nan           string                 `protobuf:"bytes,7,opt,name=nan,proto3" json:"nan,omitempty"`                 // the name of a tensor of the optimizer that has a NaN, or empty
+	Alone         bool                   `protobuf:"varint,8,opt,name=alone,proto3" json:"alone,omitempty"`            // any member has completed the checkpoint without being asked; no parts were counted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -316,8 +315,8 @@ type CheckpointFailed struct {
 	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	Final         bool                   `protobuf:"varint,5,opt,name=final,proto3" json:"final,omitempty"`                    // the member tries again
-	Awaited       bool                   `protobuf:"varint,6,opt,name=awaited,proto3" json:"awaited,omitempty"`                // the same, for any checkpoint; earlier versions do not say
-	OfStore       bool                   `protobuf:"varint,7,opt,name=of_store,json=ofStore,proto3" json:"of_store,omitempty"` // the error is one of the store; false before version 0.8
+	Awaited       bool                   `protobuf:"varint,6,opt,name=awaited,proto3" json:"awaited,omitempty"`                // the same, for any checkpoint
+	OfStore       bool                   `protobuf:"varint,7,opt,name=of_store,json=ofStore,proto3" json:"of_store,omitempty"` // the error is one of the store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -540,8 +539,8 @@ type Evaluated struct {
 	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	Score         *float64               `protobuf:"fixed64,5,opt,name=score,proto3,oneof" json:"score,omitempty"` // higher is better; absent if the evaluation was skipped or failed
-	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`       // of the score; earlier versions send none
-	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`         // of an evaluation that has failed; earlier versions send none
+	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`       // of the score
+	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`         // of an evaluation that has failed
 	Resent        bool                   `protobuf:"varint,8,opt,name=resent,proto3" json:"resent,omitempty"`      // a leader may have the result already
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

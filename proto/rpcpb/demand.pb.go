@@ -31,7 +31,7 @@ type GetDemandRequest struct {
 	NoPrograms    bool                   `protobuf:"varint,4,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the workers refuse jobs with a what.program
 	AnyLabels     bool                   `protobuf:"varint,5,opt,name=any_labels,json=anyLabels,proto3" json:"any_labels,omitempty"`                                                 // the workers have whichever labels a job needs
 	// The most workers that the caller would run. With it, jobs that cannot train on them ask for
-	// fewer. Version 0.9 ignores it.
+	// fewer.
 	Max           *int32 `protobuf:"varint,6,opt,name=max,proto3,oneof" json:"max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

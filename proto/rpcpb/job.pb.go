@@ -164,24 +164,24 @@ type JobInfo struct {
 	Owner        string                 `protobuf:"bytes,14,opt,name=owner,proto3" json:"owner,omitempty"` // name of the person who submitted
 	Key          string                 `protobuf:"bytes,15,opt,name=key,proto3" json:"key,omitempty"`     // idempotency key of the submission, or empty
 	MaxWorkers   int32                  `protobuf:"varint,16,opt,name=max_workers,json=maxWorkers,proto3" json:"max_workers,omitempty"`
-	Losses       []float64              `protobuf:"fixed64,17,rep,packed,name=losses,proto3" json:"losses,omitempty"`                        // recent course of the loss, for lists with a limit
-	ReasonDetail *Detail                `protobuf:"bytes,18,opt,name=reason_detail,json=reasonDetail,proto3" json:"reason_detail,omitempty"` // earlier versions send none
-	Queue        string                 `protobuf:"bytes,19,opt,name=queue,proto3" json:"queue,omitempty"`                                   // empty: the default queue; earlier versions send none
-	Unpinned     bool                   `protobuf:"varint,30,opt,name=unpinned,proto3" json:"unpinned,omitempty"`                            // a worker still has to open the job: see SubmitJobRequest
-	Metric       *Metric                `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                                 // of the scores; absent if no worker has named it
-	Best         *CheckpointInfo        `protobuf:"bytes,41,opt,name=best,proto3" json:"best,omitempty"`                                     // the checkpoint that keep_best keeps first; absent without scores
+	Losses       []float64              `protobuf:"fixed64,17,rep,packed,name=losses,proto3" json:"losses,omitempty"` // recent course of the loss, for lists with a limit
+	ReasonDetail *Detail                `protobuf:"bytes,18,opt,name=reason_detail,json=reasonDetail,proto3" json:"reason_detail,omitempty"`
+	Queue        string                 `protobuf:"bytes,19,opt,name=queue,proto3" json:"queue,omitempty"`        // empty: the default queue
+	Unpinned     bool                   `protobuf:"varint,30,opt,name=unpinned,proto3" json:"unpinned,omitempty"` // a worker still has to open the job: see SubmitJobRequest
+	Metric       *Metric                `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`      // of the scores; absent if no worker has named it
+	Best         *CheckpointInfo        `protobuf:"bytes,41,opt,name=best,proto3" json:"best,omitempty"`          // the checkpoint that keep_best keeps first; absent without scores
 	// The coordinators keep only the job's outcome in memory. Spec and history come from its stored
 	// record, and are missing without one.
 	Archived       bool         `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
 	Deleting       bool         `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"`                                  // the leader removes the job's files, and then the job
 	ExpiresMs      int64        `protobuf:"varint,44,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`               // when the leader will delete the job; 0: it has not ended, or never
 	Kept           bool         `protobuf:"varint,45,opt,name=kept,proto3" json:"kept,omitempty"`                                          // a person has exempted the job from expiry
-	BestEvaluation *Evaluation  `protobuf:"bytes,50,opt,name=best_evaluation,json=bestEvaluation,proto3" json:"best_evaluation,omitempty"` // of all, also if its checkpoint is gone; earlier versions send none
+	BestEvaluation *Evaluation  `protobuf:"bytes,50,opt,name=best_evaluation,json=bestEvaluation,proto3" json:"best_evaluation,omitempty"` // of all, also if its checkpoint is gone
 	Run            int32        `protobuf:"varint,100,opt,name=run,proto3" json:"run,omitempty"`                                           // the number of the job's run in its store; 0: unknown, or not chosen yet
 	StoredFiles    *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`         // absent if the job has neither a copy nor a git state
 	Pruned         bool         `protobuf:"varint,170,opt,name=pruned,proto3" json:"pruned,omitempty"`                                     // `checkpoint prune` has deleted its newest or its best checkpoint
 	Warning        string       `protobuf:"bytes,171,opt,name=warning,proto3" json:"warning,omitempty"`                                    // only in the answer to a submission or a change
-	// The store's mark follows kept. Only in the answer to keep or unkeep, and false before 0.13.
+	// The store's mark follows kept. Only in the answer to keep or unkeep.
 	StoreAgrees   bool `protobuf:"varint,180,opt,name=store_agrees,json=storeAgrees,proto3" json:"store_agrees,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -563,7 +563,7 @@ type GenerationInfo struct {
 	FirstStep int64                  `protobuf:"varint,3,opt,name=first_step,json=firstStep,proto3" json:"first_step,omitempty"` // completed steps when the generation began
 	Reason    string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	CreatedMs int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Causes    []*Detail              `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"` // what the reason says; earlier versions send none
+	Causes    []*Detail              `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"` // what the reason says
 	// How the members exchange gradients: auto or grpc. Empty if they exchange none, and before
 	// version 0.11.
 	RingTransport string `protobuf:"bytes,130,opt,name=ring_transport,json=ringTransport,proto3" json:"ring_transport,omitempty"`
@@ -748,7 +748,7 @@ type Event struct {
 	TimeMs        int64                  `protobuf:"varint,1,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // counts the job's events from 1; old events are deleted
-	Detail        *Detail                `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`  // earlier versions send none
+	Detail        *Detail                `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1072,7 +1072,7 @@ func (x *SubmitJobRequest) GetStoredFiles() *StoredFiles {
 }
 
 // StartRequest identifies the run that a submission asks for. If the job's store has an earlier
-// attempt at that run, the job continues it. Versions before 0.9 ignore the message.
+// attempt at that run, the job continues it.
 type StartRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ResumeName    string                 `protobuf:"bytes,1,opt,name=resume_name,json=resumeName,proto3" json:"resume_name,omitempty"`     // --resume as the user gave it; empty: its URL
@@ -1322,7 +1322,7 @@ type ListJobsRequest struct {
 	After         string                 `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`                                           // with limit: only jobs that were submitted before this one
 	States        []JobState             `protobuf:"varint,3,rep,packed,name=states,proto3,enum=ringleader.rpc.v1.JobState" json:"states,omitempty"` // empty: all
 	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`                                           // empty: all
-	Filter        *JobFilter             `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`                                         // earlier versions ignore it: see ListJobsResponse.filtered
+	Filter        *JobFilter             `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

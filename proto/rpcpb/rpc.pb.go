@@ -188,21 +188,21 @@ type ClusterResponse struct {
 	AppliedIndex uint64   `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	// Counts the extensions of the log that the coordinator knows; 0: it ignores JobChanged.
 	LogVersion int32 `protobuf:"varint,9,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
-	RingClear  *bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3,oneof" json:"ring_clear,omitempty"` // flag --ring-encryption is off; absent in earlier versions
+	RingClear  *bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3,oneof" json:"ring_clear,omitempty"` // flag --ring-encryption is off
 	// Workers that were started again after a drain, and wait. Only the leader knows them. For a
 	// while, such a worker is also among workers, where it is not attached.
 	DrainedWorkers  []*WorkerInfo `protobuf:"bytes,11,rep,name=drained_workers,json=drainedWorkers,proto3" json:"drained_workers,omitempty"`
-	KeepEndedMs     *int64        `protobuf:"varint,12,opt,name=keep_ended_ms,json=keepEndedMs,proto3,oneof" json:"keep_ended_ms,omitempty"`              // flag --keep-ended; 0: never; absent in earlier versions
+	KeepEndedMs     *int64        `protobuf:"varint,12,opt,name=keep_ended_ms,json=keepEndedMs,proto3,oneof" json:"keep_ended_ms,omitempty"`              // flag --keep-ended; 0: never
 	NowMs           int64         `protobuf:"varint,13,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`                                        // the coordinator's clock; set with keep_ended_ms
-	Stores          *string       `protobuf:"bytes,110,opt,name=stores,proto3,oneof" json:"stores,omitempty"`                                             // flag --stores; absent before version 0.10
-	RaftHeartbeatMs *int64        `protobuf:"varint,111,opt,name=raft_heartbeat_ms,json=raftHeartbeatMs,proto3,oneof" json:"raft_heartbeat_ms,omitempty"` // flag --raft-heartbeat; absent before version 0.10
-	RingGrpc        *bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3,oneof" json:"ring_grpc,omitempty"`                        // flag --ring-transport is grpc; absent before version 0.11
+	Stores          *string       `protobuf:"bytes,110,opt,name=stores,proto3,oneof" json:"stores,omitempty"`                                             // flag --stores
+	RaftHeartbeatMs *int64        `protobuf:"varint,111,opt,name=raft_heartbeat_ms,json=raftHeartbeatMs,proto3,oneof" json:"raft_heartbeat_ms,omitempty"` // flag --raft-heartbeat
+	RingGrpc        *bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3,oneof" json:"ring_grpc,omitempty"`                        // flag --ring-transport is grpc
 	// The restore from a backup that has begun the coordinator's cluster. Both fields are unset if
 	// there was none, or if a version before 0.11 has made it.
 	ClusterId     string          `protobuf:"bytes,140,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	RestoredMs    int64           `protobuf:"varint,141,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
 	Replaced      []string        `protobuf:"bytes,142,rep,name=replaced,proto3" json:"replaced,omitempty"`                                // the replaced_address of recent requests
-	Lineage       *Lineage        `protobuf:"bytes,170,opt,name=lineage,proto3" json:"lineage,omitempty"`                                  // absent until all coordinators have version 0.12, unless it was restored
+	Lineage       *Lineage        `protobuf:"bytes,170,opt,name=lineage,proto3" json:"lineage,omitempty"`                                  // absent until the coordinators have agreed on a version, unless it was restored
 	ForgottenJobs []*ForgottenJob `protobuf:"bytes,171,rep,name=forgotten_jobs,json=forgottenJobs,proto3" json:"forgotten_jobs,omitempty"` // only from the leader to an administrator
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1315,27 +1315,20 @@ type Register struct {
 	Device         string                 `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
 	NumericsClass  string                 `protobuf:"bytes,6,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"`
 	Holding        *Holding               `protobuf:"bytes,8,opt,name=holding,proto3" json:"holding,omitempty"`                                                                        // absent: the worker is idle
-	SplitsSegments bool                   `protobuf:"varint,10,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // the worker knows Assign.split_segments and Assign.ring_clear
+	SplitsSegments bool                   `protobuf:"varint,10,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // always true, because a leader of version 0.13 reads it
 	Label          map[string]string      `protobuf:"bytes,11,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
-	Version        string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`                                                                       // of the program; earlier versions send none
-	NoPrograms     bool                   `protobuf:"varint,13,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the worker refuses jobs with a what.program; earlier versions do not say
+	Version        string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`                                                                       // of the program
+	NoPrograms     bool                   `protobuf:"varint,13,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the worker refuses jobs with a what.program
 	Programs       bool                   `protobuf:"varint,14,opt,name=programs,proto3" json:"programs,omitempty"`                                                                    // the worker accepts them. Without either field, that is unknown
-	Forks          bool                   `protobuf:"varint,30,opt,name=forks,proto3" json:"forks,omitempty"`                                                                          // the worker knows Assign.fork
-	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`                                                                         // absent before version 0.8
-	Probes         bool                   `protobuf:"varint,81,opt,name=probes,proto3" json:"probes,omitempty"`                                                                        // the worker knows Probe, and serves PathService
-	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`                                        // the worker knows Prepare.start
-	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"`                             // the worker wants a Dismiss after this long without work; 0: never
-	Knows09        bool                   `protobuf:"varint,94,opt,name=knows09,proto3" json:"knows09,omitempty"`                                                                      // the worker reads the jobs of version 0.9
-	KnowsRingGrpc  bool                   `protobuf:"varint,130,opt,name=knows_ring_grpc,json=knowsRingGrpc,proto3" json:"knows_ring_grpc,omitempty"`                                  // the worker knows Assign.ring_grpc
-	Gang           *Gang                  `protobuf:"bytes,140,opt,name=gang,proto3" json:"gang,omitempty"`                                                                            // of holding
-	Knows011       bool                   `protobuf:"varint,150,opt,name=knows011,proto3" json:"knows011,omitempty"`                                                                   // the worker reads the jobs of version 0.11
-	// The worker's release (internal/release). Before version 0.12 it is 0, and only the flags above
-	// tell. Workers keep sending them for earlier leaders.
-	Level         int32    `protobuf:"varint,170,opt,name=level,proto3" json:"level,omitempty"`
-	Lineage       *Lineage `protobuf:"bytes,171,opt,name=lineage,proto3" json:"lineage,omitempty"`                                   // of the worker's last cluster, with all that it has left for restored ones
-	ClusterFailed bool     `protobuf:"varint,172,opt,name=cluster_failed,json=clusterFailed,proto3" json:"cluster_failed,omitempty"` // the worker has just found that this cluster has no majority
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`
+	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`            // the worker knows Prepare.start
+	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"` // the worker wants a Dismiss after this long without work; 0: never
+	Gang           *Gang                  `protobuf:"bytes,140,opt,name=gang,proto3" json:"gang,omitempty"`                                                // of holding
+	Level          int32                  `protobuf:"varint,170,opt,name=level,proto3" json:"level,omitempty"`                                             // the worker's release (internal/release)
+	Lineage        *Lineage               `protobuf:"bytes,171,opt,name=lineage,proto3" json:"lineage,omitempty"`                                          // of the worker's last cluster, with all that it has left for restored ones
+	ClusterFailed  bool                   `protobuf:"varint,172,opt,name=cluster_failed,json=clusterFailed,proto3" json:"cluster_failed,omitempty"`        // the worker has just found that this cluster has no majority
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Register) Reset() {
@@ -1452,25 +1445,11 @@ func (x *Register) GetPrograms() bool {
 	return false
 }
 
-func (x *Register) GetForks() bool {
-	if x != nil {
-		return x.Forks
-	}
-	return false
-}
-
 func (x *Register) GetLimits() *WorkerLimits {
 	if x != nil {
 		return x.Limits
 	}
 	return nil
-}
-
-func (x *Register) GetProbes() bool {
-	if x != nil {
-		return x.Probes
-	}
-	return false
 }
 
 func (x *Register) GetChoosesStart() bool {
@@ -1487,32 +1466,11 @@ func (x *Register) GetExitWhenIdleMs() int64 {
 	return 0
 }
 
-func (x *Register) GetKnows09() bool {
-	if x != nil {
-		return x.Knows09
-	}
-	return false
-}
-
-func (x *Register) GetKnowsRingGrpc() bool {
-	if x != nil {
-		return x.KnowsRingGrpc
-	}
-	return false
-}
-
 func (x *Register) GetGang() *Gang {
 	if x != nil {
 		return x.Gang
 	}
 	return nil
-}
-
-func (x *Register) GetKnows011() bool {
-	if x != nil {
-		return x.Knows011
-	}
-	return false
 }
 
 func (x *Register) GetLevel() int32 {
@@ -1559,7 +1517,7 @@ type Holding struct {
 	// know the result.
 	OpenDigest string `protobuf:"bytes,13,opt,name=open_digest,json=openDigest,proto3" json:"open_digest,omitempty"`
 	// The worker has not seen the fault itself, but has heard of it from a neighbour. If it is the
-	// culprit, it may still be able to train the job. Never set before version 0.11.
+	// culprit, it may still be able to train the job.
 	Relayed       bool `protobuf:"varint,14,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1954,7 +1912,7 @@ type Prepared struct {
 	StartState      string       `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"`                 // what.start.state
 	Refused         bool         `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                                        // with error: the job may not use its places, on any worker
 	OwnFault        bool         `protobuf:"varint,80,opt,name=own_fault,json=ownFault,proto3" json:"own_fault,omitempty"`                      // with error: as LEFT_REASON_OWN_FAULT
-	Fork            bool         `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                              // as in Prepare; earlier versions ignore it there, and do not set it here
+	Fork            bool         `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                              // as in Prepare
 	Continues       bool         `protobuf:"varint,90,opt,name=continues,proto3" json:"continues,omitempty"`                                    // resume_url is of an earlier attempt, and not the requested origin
 	Start           *StartChoice `protobuf:"bytes,91,opt,name=start,proto3" json:"start,omitempty"`                                             // answers a Prepare with start and without pin
 	ProgramHost     string       `protobuf:"bytes,150,opt,name=program_host,json=programHost,proto3" json:"program_host,omitempty"`             // what.program.host
@@ -2733,7 +2691,7 @@ type Assign struct {
 	RingClear     bool       `protobuf:"varint,11,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
 	SplitSegments bool       `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
 	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
-	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not say.
+	// resume_url is the job's source, and the user has asked for a fork.
 	Fork        bool              `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
 	Restored    bool              `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
 	Discards    []int32           `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
@@ -2745,10 +2703,9 @@ type Assign struct {
 	// without a leader, or the log has gone back in time. Absent: it has none.
 	SeekAfter *int64 `protobuf:"varint,41,opt,name=seek_after,json=seekAfter,proto3,oneof" json:"seek_after,omitempty"`
 	Origin    []byte `protobuf:"bytes,90,opt,name=origin,proto3" json:"origin,omitempty"` // origin.json for the job's checkpoints; empty: they get none
-	// The member sends all gradients in gRPC streams. A ring also works if its members differ in this,
-	// as they can after a coordinator of an earlier version has become the leader.
+	// The member sends all gradients in gRPC streams. A ring also works if its members differ in this.
 	RingGrpc      bool         `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
-	CreatedMs     int64        `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 from leaders before version 0.11
+	CreatedMs     int64        `protobuf:"varint,140,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // when the generation was created; 0 if it was logged before version 0.11
 	Owner         string       `protobuf:"bytes,170,opt,name=owner,proto3" json:"owner,omitempty"`                           // of the job, for a leader that has forgotten it
 	HostProbe     string       `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`  // as in SubmitJobRequest
 	StoredFiles   *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
@@ -3105,11 +3062,11 @@ type WriteManifest struct {
 	Step       int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Files      []*FileInfo            `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"` // sorted by name
 	// The member writes the files that are not listed. If it cannot, it says so in a PartsWritten, and
-	// the leader asks another one. False before version 0.8.
+	// the leader asks another one.
 	TakesTurns bool              `protobuf:"varint,5,opt,name=takes_turns,json=takesTurns,proto3" json:"takes_turns,omitempty"`
 	Scored     []*CheckpointInfo `protobuf:"bytes,6,rep,name=scored,proto3" json:"scored,omitempty"` // the job's checkpoints that have a score, for its curves
 	Metric     *Metric           `protobuf:"bytes,7,opt,name=metric,proto3" json:"metric,omitempty"` // of the scores
-	// Rank 0 has reported the step as final, and no failure of its evaluation. False before 0.13.
+	// Rank 0 has reported the step as final, and no failure of its evaluation.
 	EvaluationPassed bool `protobuf:"varint,180,opt,name=evaluation_passed,json=evaluationPassed,proto3" json:"evaluation_passed,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -3840,7 +3797,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0estore_searched\x18\xaa\x01 \x01(\v2 .ringleader.rpc.v1.StoreSearchedH\x00R\rstoreSearched\x12@\n" +
 	"\tforgotten\x18\xab\x01 \x01(\v2\x1f.ringleader.rpc.v1.ForgottenJobH\x00R\tforgotten\x12,\n" +
 	"\x04gang\x18\x82\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gangB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xbd\a\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x84\a\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3855,16 +3812,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\aversion\x18\f \x01(\tR\aversion\x12\x1f\n" +
 	"\vno_programs\x18\r \x01(\bR\n" +
 	"noPrograms\x12\x1a\n" +
-	"\bprograms\x18\x0e \x01(\bR\bprograms\x12\x14\n" +
-	"\x05forks\x18\x1e \x01(\bR\x05forks\x127\n" +
-	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x12\x16\n" +
-	"\x06probes\x18Q \x01(\bR\x06probes\x12#\n" +
+	"\bprograms\x18\x0e \x01(\bR\bprograms\x127\n" +
+	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x12#\n" +
 	"\rchooses_start\x18Z \x01(\bR\fchoosesStart\x12)\n" +
-	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x12\x18\n" +
-	"\aknows09\x18^ \x01(\bR\aknows09\x12'\n" +
-	"\x0fknows_ring_grpc\x18\x82\x01 \x01(\bR\rknowsRingGrpc\x12,\n" +
-	"\x04gang\x18\x8c\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gang\x12\x1b\n" +
-	"\bknows011\x18\x96\x01 \x01(\bR\bknows011\x12\x15\n" +
+	"\x11exit_when_idle_ms\x18d \x01(\x03R\x0eexitWhenIdleMs\x12,\n" +
+	"\x04gang\x18\x8c\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gang\x12\x15\n" +
 	"\x05level\x18\xaa\x01 \x01(\x05R\x05level\x125\n" +
 	"\alineage\x18\xab\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\x12&\n" +
 	"\x0ecluster_failed\x18\xac\x01 \x01(\bR\rclusterFailed\x1a8\n" +
@@ -3872,7 +3824,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bJ\x04\b\t\x10\n" +
-	"R\x06labelsR\bdraining\"\x9e\x03\n" +
+	"J\x04\b\x1e\x10\x1fJ\x04\bQ\x10RJ\x04\b^\x10_J\x06\b\x82\x01\x10\x83\x01J\x06\b\x96\x01\x10\x97\x01R\x06labelsR\bdrainingR\x05forksR\x06probesR\aknows09R\x0fknows_ring_grpcR\bknows011\"\x9e\x03\n" +
 	"\aHolding\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +

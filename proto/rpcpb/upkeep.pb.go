@@ -135,7 +135,7 @@ type Deletion struct {
 	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Store         *Removal               `protobuf:"bytes,3,opt,name=store,proto3" json:"store,omitempty"`
 	Archive       *Removal               `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"` // of its project; absent without one
-	Owner         string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`     // earlier versions send none
+	Owner         string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	Queue         string                 `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

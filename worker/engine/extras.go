@@ -32,8 +32,8 @@ func (e *Engine) gatherResults(ctx context.Context, group *allreduce.Group) (tab
 	return tables, err
 }
 
-// sumExtras gathers the extras of a job that workers of earlier versions may train too, which know
-// only sums: of the lengths and of the bytes. Only the owner of a shard has words other than 0.
+// sumExtras gathers the extras of a job with two sums: of the lengths and of the bytes.
+// Only the owner of a shard has words other than 0.
 func (e *Engine) sumExtras(ctx context.Context, group *allreduce.Group) error {
 	if e.model.Figures == nil || group.Size() == 1 {
 		return nil

@@ -54,7 +54,7 @@ type Part struct {
 	Passes int64     `json:"passes,omitempty"`
 	Begun  []Reading `json:"begun,omitempty"`
 
-	// Version 0.6 does not know these fields.
+	// Records of version 0.6 lack these fields.
 	Inside string `json:"inside,omitempty"` // see Listing
 	Probe  Probe  `json:"probe,omitzero"`   // zero unless a job has sampled the part
 }

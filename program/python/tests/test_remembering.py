@@ -256,7 +256,6 @@ def test_what_no_state_can_have_is_refused(want: str) -> None:
 
 
 def test_a_validation_may_make_a_layer_in_a_job_without_a_state() -> None:
-    """Version 0.6 trains these."""
     hook = BASE + "    def on_validation_epoch_start(self): "
     plain = Run(BASE)
     metric = Run(hook + "self.right = torchmetrics.Accuracy('multiclass', num_classes=3)")
@@ -267,7 +266,6 @@ def test_a_validation_may_make_a_layer_in_a_job_without_a_state() -> None:
 
 
 def test_a_scheduler_that_a_training_step_turns_is_named() -> None:
-    """Version 0.6 trains this, without those turns."""
     base = f"""{BASE}
     def schedule(self, sgd):
         self.decay = schedules.ExponentialLR(sgd, 0.5)
@@ -283,7 +281,6 @@ def test_a_scheduler_that_a_training_step_turns_is_named() -> None:
 
 
 def test_caches_and_passing_hooks_of_a_validation_need_no_state() -> None:
-    """Version 0.6 trains this."""
     source = """
     mask = None
     def fill(self, batch):

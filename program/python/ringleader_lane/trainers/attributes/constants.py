@@ -20,8 +20,7 @@ from ...core.patching import replace_attributes
 from ...usercode.ownership import read_variables
 from .object_names import OBJECT
 
-# Is followed by the kind, a space, and the spelling. Version 0.10 takes it for an object that its
-# process lacks, and refuses any use of it. With a new marker, hooks would silently get the text.
+# Is followed by the kind, a space, and the spelling. Checkpoints store this marker.
 CONSTANT = OBJECT + "\0constant "
 ENUM = "enum"
 

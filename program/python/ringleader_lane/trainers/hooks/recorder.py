@@ -80,7 +80,7 @@ class ShardRecorder:
         self.has_figures = has_number and not any(map(self.adapter.is_monitored, logged))
 
     def refuse_scheduling(self) -> None:
-        """A job that was not derived from its trainer only gets a note: version 0.6 trains it."""
+        """A job that was not derived from its trainer only gets a note."""
         text = (
             "trainer steps a scheduler in a training step, and a job cannot, since each shard "
             "would; want that in a hook at the end of the batch"

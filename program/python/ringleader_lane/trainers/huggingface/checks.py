@@ -36,7 +36,7 @@ FOLLOWED_PREFIXES = (
         "activation_checkpointing",
     ),
 )
-# The same, but workers of version 0.6 refuse them or, if they are waived, leave them out.
+# The same, but a job may waive them, and then goes on without them.
 WAIVABLE = ("neftune_noise_alpha", "use_liger_kernel", "liger_kernel_config", "tf32", "eval_delay")
 
 # These arguments change no weight. The job has its own hardware, logs and checkpoints.
