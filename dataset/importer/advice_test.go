@@ -24,6 +24,8 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		{row, importer.Options{Item: "details.productID"}, "unnest(details).productID"},
 		{row, importer.Options{Item: `lower("order".lines.sku)`}, `unnest("order".lines).sku`},
 		{row + "\n" + row[:20], importer.Options{}, "line 2 is not JSON, because it is truncated"},
+		{row + "\n" + row + row, importer.Options{}, "line 2 has several objects"},
+		{row[:20] + "\n" + row, importer.Options{}, "line 1 is not JSON"},
 		{"[" + row + "," + row[:20], importer.Options{}, "log.json is truncated"},
 		{"[" + row + "," + row, importer.Options{}, "log.json is truncated"},
 		{`{"rows": [` + row, importer.Options{SkipBad: true}, "log.json is truncated"},

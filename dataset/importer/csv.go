@@ -222,26 +222,17 @@ func (db *database) forgetRejects(ctx context.Context) error {
 	return db.exec(ctx, "DELETE FROM reject_errors")
 }
 
-// hasMixedLineEnds tells whether some lines of a CSV file end with CR LF, and others with LF.
-func hasMixedLineEnds(ctx context.Context, calls []readCall) bool {
-	for _, c := range calls {
-		for _, f := range c.files {
-			if f.format == formatCSV && f.copy == "" && isMixed(ctx, &f) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-func isMixed(ctx context.Context, f *sourceFile) bool {
-	text, _, err := openText(ctx, f.path)
+// hasMixedLineEnds tells whether some lines of a text end with CR LF, and others with LF. DuckDB
+// cannot read such a CSV file. Copying every file would make this scan unnecessary, but takes five
+// times as long, and needs room for the whole log, uncompressed. Later reads report any error.
+func hasMixedLineEnds(ctx context.Context, path string) bool {
+	text, _, err := openText(ctx, path)
 	if err != nil {
 		return false
 	}
 	defer text.Close() // the file is only read
 	windows, others := false, false
-	lines := bufio.NewReader(text)
+	lines := bufio.NewReaderSize(text, headBytes)
 	for !windows || !others {
 		line, err := lines.ReadSlice('\n')
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {

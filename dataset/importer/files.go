@@ -161,8 +161,8 @@ func escapePattern(path string) string {
 }
 
 // openSourceFile reads the head of a file, and finds its format and compression. It copies a file
-// that DuckDB cannot read, or all texts with copyAll. named may be nil, see encodingOf.
-func (db *database) openSourceFile(ctx context.Context, path string, named encoding.Encoding, copyAll bool) (f sourceFile, err error) {
+// that DuckDB cannot read. named may be nil, see encodingOf.
+func (db *database) openSourceFile(ctx context.Context, path string, named encoding.Encoding) (f sourceFile, err error) {
 	if f, err = readHead(ctx, path); err != nil {
 		return f, err
 	}
@@ -174,7 +174,8 @@ func (db *database) openSourceFile(ctx context.Context, path string, named encod
 		}
 	}
 	isOldJSON := f.format == formatJSON && (bytes.HasPrefix(f.head, byteOrderMark) || bytes.Contains(f.head, []byte("\r")) && !bytes.Contains(f.head, []byte("\n")))
-	if f.compression == otherPacker || !isText && f.compression != uncompressed || isText && (from != nil || isOldJSON || copyAll) {
+	needsCopy := f.compression == otherPacker || !isText && f.compression != uncompressed || from != nil || isOldJSON
+	if needsCopy || f.format == formatCSV && hasMixedLineEnds(ctx, path) {
 		copied, err := db.copyFile(ctx, &f, from)
 		if err != nil {
 			return f, err
@@ -185,8 +186,9 @@ func (db *database) openSourceFile(ctx context.Context, path string, named encod
 		f.path, f.copy = path, copied
 	}
 	f.head = bytes.TrimPrefix(f.head, byteOrderMark)
-	if isText && bytes.IndexByte(firstLines(f.head, nil), 0) >= 0 {
-		return f, fmt.Errorf("%s: the file is no text: want CSV or JSON in UTF-8, or Parquet", path)
+	if isText && f.hasZeroByte() {
+		return f, fmt.Errorf("%s: the file is no text: want CSV or JSON in UTF-8, or Parquet; "+
+			"for UTF-16 without a byte order mark, use the option csv with encoding='utf-16le' or 'utf-16be'", path)
 	}
 	return f, nil
 }

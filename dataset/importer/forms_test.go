@@ -57,7 +57,7 @@ func TestFormsOfALog(t *testing.T) {
 		"floats":            plainOptions(t, first+plainRows("%d.0,%d,%d.0,buy\n", 200, 400)),
 		"capitals":          plainOptions(t, first+strings.ToUpper(rest)),
 		"no line breaks":    plainOptions(t, plainRows(object, 0, 400)),
-		"a few line breaks": plainOptions(t, plainRows(object+"\n", 0, 9)+plainRows(object+" ", 9, 400)),
+		"a few line breaks": plainOptions(t, plainRows(object+" ", 0, 9)+plainRows(object+"\n", 9, 400)),
 	}
 	for _, pattern := range []string{"", "/**/*.csv", "/*/*.csv"} {
 		spark.Sources, spark.Out = []string{dir + pattern}, t.TempDir()

@@ -148,11 +148,15 @@ func (db *database) loadItemFile(ctx context.Context, name, source string, o *Op
 		if err != nil {
 			return nil, err
 		}
-		f, err := db.openSourceFile(ctx, files[0], nil, false)
+		log, err := parseArguments(o.CSV)
 		if err != nil {
 			return nil, err
 		}
-		log, err := parseArguments(o.CSV)
+		named, err := o.findEncoding(log)
+		if err != nil {
+			return nil, err
+		}
+		f, err := db.openSourceFile(ctx, files[0], named)
 		if err != nil {
 			return nil, err
 		}

@@ -2,11 +2,10 @@ package importer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path/filepath"
 	"regexp"
@@ -14,35 +13,27 @@ import (
 	"strings"
 )
 
-// jsonFormat returns the argument format of read_json for a list of objects, for an object on each
-// line, or for objects that do not keep to lines.
+// jsonFormat returns the argument format of read_json. DuckDB finds the layout of a file by its
+// first line, so it must be told about lines if that one may be broken and is to be skipped.
 func jsonFormat(head []byte, skipBad bool) string {
-	var first json.RawMessage
-	switch err := json.NewDecoder(bytes.NewReader(head)).Decode(&first); {
-	case bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")):
-		return "'array'"
-	case err == nil && bytes.Contains(first, []byte("\n")) || lacksLineBreaks(head, skipBad):
-		return "'unstructured'"
-	case errors.Is(err, io.ErrUnexpectedEOF) && len(head) >= headBytes-len(byteOrderMark) && bytes.Contains(bytes.TrimSpace(head), []byte("\n")):
-		return "'unstructured'" // the first object is longer than the head
+	if skipBad && hasObjectPerLine(head) {
+		return "'newline_delimited'"
 	}
-	return "'newline_delimited'"
+	return "'auto'"
+}
+
+// hasObjectPerLine tells whether a text begins with one object on each line. The first line may be
+// broken.
+func hasObjectPerLine(head []byte) bool {
+	first, rest, _ := bytes.Cut(bytes.TrimSpace(head), []byte("\n"))
+	if bytes.HasPrefix(first, []byte("[")) || isSeveralObjects(first) {
+		return false
+	}
+	second, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte("\n"))
+	return len(second) == 0 || json.Valid(first) || json.Valid(second)
 }
 
 var gluedObjects = regexp.MustCompile(`\}[ \t]*\{`)
-
-// lacksLineBreaks tells whether a line has several objects, as streaming services write them. Only
-// whole lines can be skipped, so with skipBad the first line decides.
-func lacksLineBreaks(head []byte, skipBad bool) bool {
-	for line := range bytes.Lines(bytes.TrimSpace(head)) {
-		if isSeveralObjects(line) {
-			return true
-		} else if skipBad {
-			break
-		}
-	}
-	return false
-}
 
 func isSeveralObjects(line []byte) bool {
 	if !gluedObjects.Match(line) {
@@ -58,9 +49,9 @@ func isSeveralObjects(line []byte) bool {
 
 // addJSONColumns adds the columns to the arguments of a call. All values are text, also those in
 // nested objects.
-func (db *database) addJSONColumns(ctx context.Context, c *readCall, skipBad bool) error {
+func (db *database) addJSONColumns(ctx context.Context, c *readCall) error {
 	files := c.files
-	if skipBad && c.arguments.textOf("format") == "newline_delimited" {
+	if c.arguments.textOf("format") == "newline_delimited" {
 		c.arguments["ignore_errors"] = "true" // a broken line is a row without values
 	}
 	var text string
@@ -125,18 +116,18 @@ func (db *database) explainJSON(ctx context.Context, c *readCall, err error) err
 			return fmt.Errorf("%s has an object of more than 16 MB, with a list in the field %q: want a row on each line, as from jq -c '.%[2]s[]'", f.path, field[1])
 		}
 	}
-	if c.arguments.textOf("format") != "newline_delimited" {
-		for _, f := range c.files {
-			if !strings.Contains(err.Error(), filepath.Base(f.path)) {
-				continue
-			}
-			if err := refuseTruncatedJSON(ctx, f); err != nil {
-				return err
-			}
+	var withLines []sourceFile // a line of the other files need not be JSON
+	for _, f := range c.files {
+		if !strings.Contains(err.Error(), filepath.Base(f.path)) {
+			continue
 		}
-		return db.nameBadLine(ctx, nil, err) // a line of these files need not be JSON
+		if read, _ := readHead(ctx, cmp.Or(f.copy, f.path)); hasObjectPerLine(read.head) {
+			withLines = append(withLines, f)
+		} else if err := refuseTruncatedJSON(ctx, f); err != nil {
+			return err
+		}
 	}
-	return db.nameBadLine(ctx, c.files, err)
+	return db.nameBadLine(ctx, withLines, err)
 }
 
 // nameBadLine adds the first line that is not JSON to an error of DuckDB, which counts lines

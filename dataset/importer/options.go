@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 )
@@ -115,6 +117,8 @@ type Options struct {
 	Log func(line string) // receives lines about the data that were found and dropped; may be nil
 
 	copies fetched
+
+	storedEncodings map[string]encoding.Encoding // by name, see stored.findEncodings
 }
 
 // CutAtEnd is the value of Options.Cut with which a job trains up to the last action.
@@ -169,7 +173,7 @@ func (o *Options) checkTexts() error {
 		if err != nil {
 			return err
 		}
-		if _, err := findEncoding(cmp.Or(a.textOf("encoding"), "utf-8")); err != nil {
+		if _, err := o.findEncoding(a); err != nil {
 			return err
 		}
 	}

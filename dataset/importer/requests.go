@@ -121,7 +121,7 @@ func (db *database) chooseFormat(ctx context.Context, o *Options, sources []stri
 	if db.csv.has("encoding") {
 		plain["encoding"] = db.csv["encoding"]
 	}
-	calls, err := db.planReads(ctx, sources, plain, o.SkipBad, false)
+	calls, err := db.planReads(ctx, sources, plain, o)
 	if err != nil {
 		return o.CSV
 	}

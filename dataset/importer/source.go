@@ -59,14 +59,13 @@ func (db *database) ownColumns(ctx context.Context, c *readCall) (columns []stri
 	return columns, err
 }
 
-// planReads finds the files of sources, and groups those that DuckDB can read with one call. With
-// copyAll, DuckDB reads copies of the texts, see copyFile.
-func (db *database) planReads(ctx context.Context, sources []string, csv arguments, skipBad, copyAll bool) ([]readCall, error) {
+// planReads finds the files of sources, and groups those that DuckDB can read with one call.
+func (db *database) planReads(ctx context.Context, sources []string, csv arguments, o *Options) ([]readCall, error) {
 	paths, err := findFiles(sources...)
 	if err != nil {
 		return nil, err
 	}
-	named, err := findEncoding(cmp.Or(csv.textOf("encoding"), "utf-8"))
+	named, err := o.findEncoding(csv)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +73,7 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 	delete(csv, "encoding")
 	var calls []readCall
 	for _, path := range paths {
-		f, err := db.openSourceFile(ctx, path, named, copyAll)
+		f, err := db.openSourceFile(ctx, path, named)
 		if err != nil {
 			return nil, err
 		}
@@ -89,7 +88,7 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 				return nil, err
 			}
 		case formatJSON:
-			call.function, call.arguments = "read_json", arguments{"format": jsonFormat(f.head, skipBad), "compression": quoteText(f.compression), "hive_types_autocast": "false"}
+			call.function, call.arguments = "read_json", arguments{"format": jsonFormat(f.head, o.SkipBad), "compression": quoteText(f.compression), "hive_types_autocast": "false"}
 		}
 		f.head = nil // a folder may have thousands of files
 		i := slices.IndexFunc(calls, func(c readCall) bool {
@@ -106,7 +105,7 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 	var filled []readCall
 	for i := range calls {
 		if calls[i].function == "read_json" {
-			err = db.addJSONColumns(ctx, &calls[i], skipBad)
+			err = db.addJSONColumns(ctx, &calls[i])
 			if errors.Is(err, errEmptyFile) && len(calls) > 1 {
 				continue // the other files may have rows
 			} else if err != nil {
@@ -151,8 +150,7 @@ func (db *database) keepOwnColumns(ctx context.Context, c *readCall) error {
 	return err
 }
 
-// loadFiles gives the rows of sources a name in the database. DuckDB cannot read a CSV file in
-// which only some lines end with CR LF, so such files are copied after it has failed.
+// loadFiles gives the rows of sources a name in the database.
 func (db *database) loadFiles(ctx context.Context, name string, sources []string, csv string, o *Options) ([]readCall, error) {
 	format, err := parseArguments(csv)
 	if err != nil {
@@ -161,18 +159,12 @@ func (db *database) loadFiles(ctx context.Context, name string, sources []string
 	if log, err := parseArguments(o.CSV); err == nil && log.has("encoding") && !format.has("encoding") {
 		format["encoding"] = log["encoding"]
 	}
-	calls, err := db.planReads(ctx, sources, format, o.SkipBad, false)
+	calls, err := db.planReads(ctx, sources, format, o)
 	if err != nil {
 		return nil, err
 	}
 	db.describeBuried(o, sources)
 	rejected, err := db.createRows(ctx, name, calls)
-	if (err != nil || rejected != nil) && hasMixedLineEnds(ctx, calls) {
-		if calls, err = db.planReads(ctx, sources, format, o.SkipBad, true); err != nil {
-			return nil, err
-		}
-		rejected, err = db.createRows(ctx, name, calls)
-	}
 	if err != nil && len(sources) == 1 {
 		return nil, fmt.Errorf("%s: %w", sources[0], err)
 	} else if err != nil {

@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/ianaindex"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 )
@@ -103,6 +108,7 @@ func (s *stored) fillIn(o *Options) {
 	for field, value := range fields {
 		*field = cmp.Or(*field, value)
 	}
+	o.storedEncodings = s.findEncodings()
 	o.RequestShift = cmp.Or(o.RequestShift, s.RequestShift)
 	if o.Positive == nil {
 		o.Positive = s.Positive
@@ -114,6 +120,28 @@ func (s *stored) fillIn(o *Options) {
 	if o.MinItemUsers == 0 && !o.AllItems {
 		o.MinItemUsers, o.AllItems = s.MinItemUsers, s.AllItems
 	}
+}
+
+// formerEncodings are names of Python and Windows that data sets from before 0.14 may have stored.
+var formerEncodings = map[string]string{"latin-1": "latin1", "utf-8-sig": "utf-8", "ansi": "windows-1252", "mac-roman": "macintosh"}
+
+// findEncodings returns the encodings that the options name. Before 0.14, a name could also be one
+// of formerEncodings or of IANA, and have "_" for "-". The options cannot be rewritten with today's
+// names, because IANA's code pages of DOS have none.
+func (s *stored) findEncodings() map[string]encoding.Encoding {
+	byName := map[string]encoding.Encoding{}
+	for _, csv := range []string{s.CSV, s.ItemsCSV} {
+		a, _ := parseArguments(csv) // checkTexts refuses other texts, and unknown names
+		name := a.textOf("encoding")
+		label := strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), "_", "-")
+		label = cmp.Or(formerEncodings[label], label)
+		if found, err := htmlindex.Get(label); err == nil {
+			byName[name] = found
+		} else if found, err := ianaindex.IANA.Encoding(label); err == nil {
+			byName[name] = found
+		}
+	}
+	return byName
 }
 
 // leastUsers returns how many users must choose an item before it enters the catalogue.

@@ -1,0 +1,30 @@
+package importer
+
+import "testing"
+
+func TestStoredEncodingsKeepTheirNames(t *testing.T) {
+	// The byte 0x80 in each encoding. UTF-8 needs no decoder.
+	for name, want := range map[string]string{
+		"utf-8-sig": "", "UTF_8": "", "ansi": "€", "latin_1": "€", "windows_1251": "Ђ", "mac-roman": "Ä", "cp850": "Ç",
+	} {
+		csv := "encoding='" + name + "'"
+		for _, had := range []stored{{CSV: csv}, {ItemsCSV: csv}} {
+			var o Options
+			had.fillIn(&o)
+			if err := o.checkTexts(); err != nil {
+				t.Fatal(err)
+			}
+			found, err := o.findEncoding(arguments{"encoding": quoteText(name)})
+			got := ""
+			if found != nil {
+				got, err = found.NewDecoder().String("\x80")
+			}
+			if err != nil || got != want {
+				t.Errorf("%s: %q, %v; want %q", name, got, err, want)
+			}
+		}
+		if err := (&Options{CSV: csv}).checkTexts(); err == nil {
+			t.Errorf("a new import accepts %s", csv)
+		}
+	}
+}
