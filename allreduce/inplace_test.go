@@ -46,7 +46,7 @@ func TestSumInPlace(t *testing.T) {
 			for i := range words[r] {
 				words[r][i] = int32(i*(r+1)) + int32(step)
 			}
-			if err := allreduce.SumInPlace(t.Context(), g, step, 0, words[r], regions[r]); err != nil {
+			if _, err := allreduce.SumThrough(t.Context(), g, step, 0, words[r], regions[r], &allreduce.Window{}); err != nil {
 				return err
 			}
 			return g.Barrier(t.Context(), step)

@@ -123,7 +123,7 @@ func writeAgreeingManifest(t *testing.T, store *mem.Store, dir, name string, con
 func FuzzWeights(f *testing.F) {
 	model := newTinyState(1).Params
 	var b bytes.Buffer
-	if err := checkpoints.WriteWeights(&b, model); err != nil {
+	if err := writeWeights(&b, model); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(b.Bytes())

@@ -77,7 +77,7 @@ func TestModelFile(t *testing.T) {
 			return f.Copy(ctx, &got)
 		}
 		if err := stream(); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
-			t.Fatalf("seed %d: %d bytes, %v; want the %d of WriteTensors", seed, got.Len(), err, want.Len())
+			t.Fatalf("seed %d: %d bytes, %v; want the %d of WriteModel", seed, got.Len(), err, want.Len())
 		}
 		for _, name := range listNames(t, store) {
 			if !strings.HasSuffix(name, ".safetensors") || strings.Contains(name, "optimizer") {

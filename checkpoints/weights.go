@@ -13,17 +13,6 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 )
 
-// WriteWeights writes parameters as one safetensors file, which PyTorch and other programs read.
-func WriteWeights(w io.Writer, params []Tensor) error {
-	st := State{Params: params}
-	return WriteTensors(w, st.ModelTensors())
-}
-
-// WriteTensors is WriteWeights for tensors of any type.
-func WriteTensors(w io.Writer, tensors []RawTensor) error {
-	return writeFile(w, torchMetadata, tensors)
-}
-
 // Provenance identifies the checkpoint from which a model file was exported. It is stored in the
 // file's header. It leaves out job ids, paths and times, so that equal runs give equal files.
 type Provenance struct {
@@ -49,7 +38,8 @@ func (p Provenance) encodeMetadata() map[string]string {
 	return metadata
 }
 
-// WriteModel writes tensors as WriteTensors does, and records their provenance in the header.
+// WriteModel writes tensors as one safetensors file, which PyTorch and other programs read. It
+// records their provenance in the header.
 func WriteModel(w io.Writer, from Provenance, tensors []RawTensor) error {
 	return writeFile(w, from.encodeMetadata(), tensors)
 }

@@ -11,10 +11,15 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 )
 
+func writeWeights(b *bytes.Buffer, params []checkpoints.Tensor) error {
+	st := checkpoints.State{Params: params}
+	return checkpoints.WriteModel(b, checkpoints.Provenance{}, st.ModelTensors())
+}
+
 func weights(t *testing.T, params []checkpoints.Tensor) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if err := checkpoints.WriteWeights(&b, params); err != nil {
+	if err := writeWeights(&b, params); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()

@@ -52,7 +52,7 @@ func (m *member) train(number ringleader.Generation, rank0 bool, after, last rin
 // checkLosses checks that the curve of the loss has each step up to last.
 func checkLosses(t *testing.T, store checkpoints.Store, last ringleader.Step) {
 	t.Helper()
-	list, err := Read(t.Context(), store)
+	list, err := ReadRun(t.Context(), store, 0)
 	noError(t, err)
 	i := slices.IndexFunc(list, func(s Series) bool { return s.Name == Loss })
 	if i < 0 {
@@ -107,7 +107,7 @@ func TestReplayKeepsLaterSteps(t *testing.T) {
 		m.AddEvaluation(Entry{Step: 35, Time: time.Now(), Values: []Value{{Recall, .25}}})
 		m.Wait()
 		checkLosses(t, m.store, 70)
-		list, err := Read(t.Context(), m.store)
+		list, err := ReadRun(t.Context(), m.store, 0)
 		noError(t, err)
 		if s := list[1]; !slices.Equal(s.Steps, []ringleader.Step{35, 60}) || !slices.Equal(s.Values, []float64{.25, .5}) {
 			t.Errorf("evaluations: %+v", s)
@@ -157,7 +157,7 @@ func TestEvaluations(t *testing.T) {
 		m.train(3, true, 150, 160) // it will reach the same evaluation at step 200
 		m.Wait()
 		checkLosses(t, m.store, 400)
-		list, err := Read(t.Context(), m.store)
+		list, err := ReadRun(t.Context(), m.store, 0)
 		noError(t, err)
 		if s := list[1]; s.Name != Recall || !slices.Equal(s.Steps, []ringleader.Step{100, 200}) || !slices.Equal(s.Values, []float64{.25, .5}) {
 			t.Errorf("evaluations: %+v", s)
@@ -176,7 +176,7 @@ func TestDamage(t *testing.T) {
 		}
 		noError(t, store.Put(ctx, fileName(int64(i), 1, 0), bytes.NewReader(file), int64(len(file)), nil, false))
 	}
-	list, err := Read(ctx, store)
+	list, err := ReadRun(ctx, store, 0)
 	if !errors.Is(err, checkpoints.ErrCorrupt) || len(list) != 1 || !slices.Equal(list[0].Steps, []ringleader.Step{1, 2, 3, 5, 6}) {
 		t.Errorf("%v, %v", list, err)
 	}
@@ -220,7 +220,7 @@ func BenchmarkRead(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		list, err := Read(b.Context(), store)
+		list, err := ReadRun(b.Context(), store, 0)
 		if err != nil || len(list) != 4 || len(list[0].Steps) != 100_000 {
 			b.Fatal(fmt.Sprint(len(list)), err)
 		}
@@ -240,7 +240,7 @@ func TestEvaluationsAreStoredAtOnce(t *testing.T) {
 			m.AddEvaluation(Entry{Step: step, Time: time.Now(), Values: []Value{{Recall, 1}}})
 			time.Sleep(time.Millisecond)
 			if step <= 3 {
-				list, err := Read(t.Context(), m.store)
+				list, err := ReadRun(t.Context(), m.store, 0)
 				noError(t, err)
 				if len(list) != 2 || len(list[1].Steps) != int(step) {
 					t.Fatalf("after %d evaluations: %+v", step, list)
@@ -265,7 +265,7 @@ func TestLateEvaluationsOfAnotherJob(t *testing.T) {
 		to := Target{Open: open, Limit: time.Second, Generation: 1, Step: 3, Log: slog.New(slog.DiscardHandler)}
 		late := Entry{Step: 3, Time: time.Now(), Values: []Value{{"recall", 0.5}}}
 		m.StoreEvaluations(t.Context(), "job-previous", []Entry{late}, to)
-		list, err := Read(t.Context(), previous)
+		list, err := ReadRun(t.Context(), previous, 0)
 		noError(t, err)
 		if len(list) != 1 || list[0].Name != "recall" {
 			t.Errorf("the previous job has the curves %v; expected only recall", list)

@@ -29,7 +29,7 @@ func makeEntry(step ringleader.Step, name string, value float64) Entry {
 
 func checkCurve(t *testing.T, store checkpoints.Store, name string, want ...float64) {
 	t.Helper()
-	list, err := Read(t.Context(), store)
+	list, err := ReadRun(t.Context(), store, 0)
 	noError(t, err)
 	var got []float64
 	for _, series := range list {

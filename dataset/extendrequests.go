@@ -11,16 +11,6 @@ import (
 	"strings"
 )
 
-// AddUserVectors writes a copy of a data set to an empty folder, in which each request has one more
-// user vector. from has no effect. vectors has a row for each request, and items the
-// vectors of the items in the same space.
-func AddUserVectors(ctx context.Context, d *Dataset, from, to, name string, vectors, items Vectors) (Meta, error) {
-	if all := d.meta.ForRanker().Items; items.Rows == d.meta.Items && all > items.Rows {
-		items = Vectors{Rows: all, Cols: items.Cols, Data: append(items.flatten(), make([]float32, (all-items.Rows)*items.Cols)...)}
-	}
-	return AddRepresentation(ctx, d, to, &Representation{Name: name, Users: vectors, Items: items})
-}
-
 // Representation has the vectors that AddRepresentation adds.
 type Representation struct {
 	Name  string
@@ -32,8 +22,8 @@ type Representation struct {
 	SeenUntilMS int64
 }
 
-// AddRepresentation is AddUserVectors, but also keeps the model, so that later days get its
-// vectors.
+// AddRepresentation writes a copy of a data set to an empty folder, in which each request has one
+// more user vector. The copy also keeps the model, so that later days get its vectors.
 func AddRepresentation(ctx context.Context, d *Dataset, to string, added *Representation) (Meta, error) {
 	m, r := d.meta, d.meta.Ranking
 	if r == nil {

@@ -69,7 +69,7 @@ def gradient(params, batch, step):
 		t.Fatal(err)
 	}
 	defer store.Close()
-	list, err := curves.Read(t.Context(), store)
+	list, err := curves.ReadRun(t.Context(), store, 0)
 	i := slices.IndexFunc(list, func(s curves.Series) bool { return s.Name == curves.Loss })
 	if err != nil || i < 0 || !slices.Equal(list[i].Steps, []ringleader.Step{1, 2, 3, 5}) {
 		t.Errorf("curves %v, %v; want no loss at step 4", list, err)

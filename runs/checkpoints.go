@@ -41,19 +41,9 @@ type RunCheckpoint struct {
 	BestOf []int `json:"best_of,omitempty"`
 }
 
-// ListCheckpoints reads the manifests in the store of a run, newest step first. The checkpoints of
-// the store's other runs come last.
-func ListCheckpoints(ctx context.Context, opener backends.Opener, runURL string) ([]ListedCheckpoint, error) {
-	described, err := ListRunCheckpoints(ctx, opener, runURL, 0)
-	var list []ListedCheckpoint
-	for _, c := range described {
-		list = append(list, c.ListedCheckpoint)
-	}
-	return list, err
-}
-
-// ListRunCheckpoints is ListCheckpoints with runs and scores. number selects a run of the store,
-// and 0 the one that the name means.
+// ListRunCheckpoints reads the manifests in the store of a run, newest step first, with their runs
+// and scores. The checkpoints of the store's other runs come last. number selects a run of the
+// store, and 0 the one that the name means.
 func ListRunCheckpoints(ctx context.Context, opener backends.Opener, runURL string, number int) ([]RunCheckpoint, error) {
 	warn := opener.Warn
 	if number != 0 {

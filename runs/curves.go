@@ -12,15 +12,10 @@ import (
 	"github.com/ringleader-dev/ringleader/evaluation"
 )
 
-// ReadCurves returns the curves of a run, sorted by name, with all points. Runs of versions without
-// curves have only the loss, and only in the directory of a local run. If an error wraps
-// checkpoints.ErrCorrupt, the curves are there without their damaged parts.
-func ReadCurves(ctx context.Context, opener backends.Opener, runURL string) ([]curves.Series, error) {
-	return ReadRunCurves(ctx, opener, runURL, 0)
-}
-
-// ReadRunCurves is ReadCurves for a caller that knows the run's number in its store. With 0, it
-// reads the run that the name means.
+// ReadRunCurves returns the curves of a run, sorted by name, with all points. run is its number in
+// its store, or 0 for the run that the name means. Runs of versions without curves have only the
+// loss, and only in the directory of a local run. If an error wraps checkpoints.ErrCorrupt, the
+// curves are there without their damaged parts.
 func ReadRunCurves(ctx context.Context, opener backends.Opener, runURL string, run int) ([]curves.Series, error) {
 	return ReadThinnedCurves(ctx, opener, runURL, run, 0)
 }

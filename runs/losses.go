@@ -75,11 +75,6 @@ type LossRow struct {
 	UsersPerS    float64
 }
 
-// AddStep writes a completed step of which only the loss and the number of users are known.
-func (l *LossLog) AddStep(step ringleader.Step, loss float64, users int64) {
-	l.AddRow(LossRow{Step: step, Loss: loss, Users: users})
-}
-
 // AddRow writes a completed step.
 func (l *LossLog) AddRow(r LossRow) {
 	loss := strconv.FormatFloat(r.Loss, 'g', -1, 64)

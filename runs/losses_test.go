@@ -18,7 +18,7 @@ func writeLosses(t *testing.T, dir string, from, to ringleader.Step) {
 	l, err := OpenLossLog(dir)
 	noError(t, err)
 	for s := from; s <= to; s++ {
-		l.AddStep(s, 1000/float64(s), 8)
+		l.AddRow(LossRow{Step: s, Loss: 1000 / float64(s), Users: 8})
 	}
 	noError(t, l.Close())
 }
@@ -34,7 +34,7 @@ func TestColumns(t *testing.T) {
 		l, err := OpenLossLog(dir)
 		noError(t, err)
 		l.AddRow(LossRow{Step: 1, Loss: .5, Users: 8, LearningRate: .001, GradientNorm: 2, UsersPerS: 100})
-		l.AddStep(2, .25, 8)
+		l.AddRow(LossRow{Step: 2, Loss: .25, Users: 8})
 		noError(t, l.Close())
 		got, err := os.ReadFile(l.Name())
 		noError(t, err)

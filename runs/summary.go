@@ -49,14 +49,9 @@ type Estimate struct {
 	High  float64         `json:"high,omitempty"`
 }
 
-// Summarize reads the curves, the job and the newest checkpoint of a run. An error that wraps
-// checkpoints.ErrCorrupt comes with a summary without the damaged parts, and so does a denial of
-// some of the curves.
-func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Summary, error) {
-	return SummarizeRun(ctx, opener, runURL, 0)
-}
-
-// SummarizeRun is Summarize with the curves of the run that has a number in its store. 0: unknown.
+// SummarizeRun reads the curves, the job and the newest checkpoint of a run. run is its number in
+// its store, or 0 if that is unknown. An error that wraps checkpoints.ErrCorrupt comes with a
+// summary without the damaged parts, and so does a denial of some of the curves.
 func SummarizeRun(ctx context.Context, opener backends.Opener, runURL string, run int) (*Summary, error) {
 	named, err := opener.FindRun(ctx, runURL, opener.Warn)
 	if err != nil {
@@ -88,7 +83,7 @@ func SummarizeRun(ctx context.Context, opener backends.Opener, runURL string, ru
 	return s, damage
 }
 
-// SummarizeCurves is Summarize for a job of whose store only the curves can be read.
+// SummarizeCurves is SummarizeRun for a job of whose store only the curves can be read.
 func SummarizeCurves(ctx context.Context, store checkpoints.Store, j api.Job) (*Summary, error) {
 	s := &Summary{Run: j.ID, Name: j.Name, Store: store.URL(), What: map[string]any{}, Scores: map[string]Estimate{}}
 	var err error

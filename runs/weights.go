@@ -8,21 +8,10 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 )
-
-// ExportWeights writes the float32 tensors of a checkpoint's state to a new safetensors file.
-// ExportModel writes the whole model.
-func ExportWeights(c *backends.Checkpoint, file string) error {
-	err := atomicfile.Write(file, 0o666, true, func(w io.Writer) error { return writeParams(w, c, c.State.Params) })
-	if err != nil {
-		return exitcode.With(exitcode.Input, fmt.Errorf("--out: %w", err))
-	}
-	return nil
-}
 
 // writeParams writes parameters of a checkpoint as a safetensors file that names the checkpoint.
 func writeParams(w io.Writer, c *backends.Checkpoint, params []checkpoints.Tensor) error {

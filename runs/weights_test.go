@@ -19,8 +19,9 @@ func TestWeights(t *testing.T) {
 	want, err := opener.LoadCheckpointWithJob(t.Context(), run, io.Discard)
 	noError(t, err)
 	spec := want.Job
-	noError(t, ExportWeights(want, file))
-	if err := ExportWeights(want, file); exitcode.Of(t.Context(), err) != exitcode.Input || !strings.Contains(err.Error(), "exists") {
+	_, err = ExportStateDict(t.Context(), opener, want, file, io.Discard)
+	noError(t, err)
+	if _, err := ExportStateDict(t.Context(), opener, want, file, io.Discard); exitcode.Of(t.Context(), err) != exitcode.Input || !strings.Contains(err.Error(), "exists") {
 		t.Errorf("export over a file: %v", err)
 	}
 

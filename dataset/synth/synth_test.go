@@ -150,7 +150,8 @@ func TestAddUserVectors(t *testing.T) {
 	zeros := func(rows int) dataset.Vectors {
 		return dataset.Vectors{Rows: rows, Cols: 2, Data: make([]float32, 2*rows)}
 	}
-	more, err := dataset.AddUserVectors(t.Context(), d, from, to, "flat", zeros(m.Ranking.Requests), zeros(m.Items))
+	flat := &dataset.Representation{Name: "flat", Users: zeros(m.Ranking.Requests), Items: zeros(m.ForRanker().Items)}
+	more, err := dataset.AddRepresentation(t.Context(), d, to, flat)
 	if err != nil || more.Ranking.UserNames() != "pinnersage, flat" {
 		t.Fatalf("the copy has the vectors %s, %v", more.Ranking.UserNames(), err)
 	}

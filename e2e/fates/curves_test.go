@@ -16,7 +16,7 @@ func (c *cluster) checkCurves(j *rpcpb.JobInfo) {
 		want = append(want, ringleader.Step(s+1))
 	}
 	c.waitFor("the curves are complete", func() bool {
-		list, err := curves.Read(c.Context(), c.store)
+		list, err := curves.ReadRun(c.Context(), c.store, 0)
 		i := slices.IndexFunc(list, func(s curves.Series) bool { return s.Name == curves.Loss })
 		if err == nil && i >= 0 {
 			got = list[i].Steps

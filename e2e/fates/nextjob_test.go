@@ -89,7 +89,7 @@ func undisturbedLosses(t *testing.T, set ...string) (losses []float64) {
 // readLosses returns the losses in a store, in the order of their steps.
 func (c *cluster) readLosses(store checkpoints.Store) []float64 {
 	c.Helper()
-	all, err := curves.Read(c.Context(), store)
+	all, err := curves.ReadRun(c.Context(), store, 0)
 	if err != nil {
 		c.Fatal(err)
 	}

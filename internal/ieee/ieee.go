@@ -6,8 +6,6 @@ package ieee
 
 import (
 	"math"
-
-	"github.com/ringleader-dev/ringleader/internal/counter"
 )
 
 const ln2Low = 1.90821492927058770002e-10 // of ln 2; the high part below has 21 trailing zero bits
@@ -102,9 +100,3 @@ func (c *cosineSeries) addTerm(k int) {
 }
 
 func (c *cosineSeries) result() float64 { return float64(c.factor * c.sum) }
-
-// Normal returns number i of a stream of standard normal variables (Box-Muller).
-func Normal(key, i uint64) float64 {
-	radius := math.Sqrt(-2 * Log(1-counter.Unit(key, 2*i))) // the argument is in (0, 1]
-	return float64(radius * CosTurn(counter.Unit(key, 2*i+1)))
-}

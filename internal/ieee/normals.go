@@ -10,8 +10,9 @@ import (
 // normalBatch is the number of variables whose series Normals evaluates side by side.
 const normalBatch = 64
 
-// Normals sets dst[i] to Normal(key, first+i), with the same bits. It is several times as fast,
-// because each term of one variable's series has to wait for the term before.
+// Normals sets dst[i] to number first+i of a stream of standard normal variables (Box-Muller). It
+// computes them in batches, which is several times as fast as one by one, because each term of one
+// variable's series has to wait for the term before.
 func Normals(dst []float64, key, first uint64) {
 	var logs [normalBatch]logSeries
 	var cosines [normalBatch]cosineSeries
