@@ -66,7 +66,7 @@ workers:
 #      idle: 5m                                    # --exit-when-idle
 #      class: ""                                   # the pool's numerics class, if the cluster has several
 #      authMode: bearer,tls                        # for KEDA 2.18 and later; up to 2.17: bearer
-#      sendMax: true                               # tell the leader the size limit of the pool
+#      sendMax: true                               # the pool states its maximum when it asks for the demand
 #      tokenSecret: ""                             # a Secret with a viewer's token under "token". Default: RELEASE-viewer
 
 # Environment of all workers, for credentials of an S3 store.
