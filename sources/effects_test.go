@@ -152,8 +152,7 @@ var effects = slices.Concat(
 
 var validatedJob = lineJob.with("what.validate.every=100 what.stop.patience=1")
 
-// filledFields are those that a submission fills in so that workers of earlier versions, which do
-// not know them, refuse the job.
+// filledFields are those that a submission fills in for some jobs only.
 var filledFields = []struct {
 	field   string
 	with    jobFile
@@ -163,7 +162,7 @@ var filledFields = []struct {
 	{"what.program.host", lineJob.with("what.isa=avx2"), lineJob},
 	{"what.program.uses_epochs", towersJob, lineJob},
 	{"what.program.stream_version", streamJob.with("what.program.shuffle=none what.program.config.parts=[9,0]"), streamJob},
-	{"what.program.gradient_version", jobFile{text: "what: {program: {file: bags.py}, steps: 4, shards: 2}", python: pythontest.Torch}, towersJob},
+	{"what.program.gradient_version", lineJob, sequencesJob},
 }
 
 // TestEffects follows each field from the text of a job file through the submission to a worker's

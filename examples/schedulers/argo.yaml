@@ -40,7 +40,7 @@ spec:
       - name: add
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.13.0
+          image: ringleader:0.14.0
           command: [bash, -euc]
           args:
             - |
@@ -66,7 +66,7 @@ spec:
       - name: train
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.13.0 # the image of the chart
+          image: ringleader:0.14.0 # the image of the chart
           command: [ringleader]
           args:
             - job
@@ -91,7 +91,7 @@ spec:
       - name: embed
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.13.0
+          image: ringleader:0.14.0
           command: [bash, -euc]
           args:
             - |
@@ -107,7 +107,7 @@ spec:
       - name: rank
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.13.0
+          image: ringleader:0.14.0
           command: [bash, -euc]
           args:
             - |

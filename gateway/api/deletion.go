@@ -11,8 +11,8 @@ type Deletion struct {
 	Key     string   `json:"key"`
 	Store   Removal  `json:"store"`
 	Archive *Removal `json:"archive,omitempty"` // of its project
-	Owner string `json:"owner,omitempty"`
-	Queue string `json:"queue,omitempty"`
+	Owner   string   `json:"owner,omitempty"`
+	Queue   string   `json:"queue,omitempty"`
 }
 
 // Removal says what happens to the files at one place.

@@ -51,8 +51,8 @@ const (
 	Kill      Ending = "kill"
 )
 
-// Release08 stands for the stores of version 0.8, whose checkpoints have no origin. A World imitates
-// the commands that wrote them.
+// Release08 stands for the stores of version 0.8, whose checkpoints have no origin. A World
+// imitates the commands that wrote them.
 const Release08 = "0.8"
 
 // Command is a call of `local`, or of `job submit`.
