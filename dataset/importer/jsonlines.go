@@ -68,7 +68,12 @@ func (db *database) addJSONColumns(ctx context.Context, c *readCall) error {
 		if err := refuseTruncatedJSON(ctx, files[0]); err != nil {
 			return err
 		}
-		return fmt.Errorf("%s: want an object with named fields on each line", files[0].path)
+		path := files[0].path
+		query = "SELECT filename FROM " + call.sql() + " WHERE json_type(json) <> 'OBJECT' LIMIT 1"
+		if db.queryRow(ctx, query, &text) == nil {
+			path = strings.TrimPrefix(text, db.copiesDir())
+		}
+		return fmt.Errorf("%s: want an object with named fields on each line", path)
 	}
 	var columns []string
 	byName := map[string]string{}

@@ -19,3 +19,10 @@ func TestWrappedRows(t *testing.T) {
 	_, o.SQL, _ = strings.Cut(err.Error(), "reads them: ")
 	imported(t, o)
 }
+
+func TestJSONWithoutNamesIsNamed(t *testing.T) {
+	t.Parallel()
+	sources := []string{put(t, "a.json", `{"user": "a"}`), put(t, "b.json", "[1]\n[2]\n")}
+	_, err := importer.Import(t.Context(), importer.Options{Sources: sources, Out: t.TempDir()})
+	wantError(t, err, "b.json: want an object with named fields")
+}

@@ -103,7 +103,7 @@ func TestLogs(t *testing.T) {
 		{"an object as a user, once", "log.jsonl", shopLog(`{"customer":"%d","ts":%s,"sku":%d}`, "unix") + `{"customer":{"id":1},"ts":1704067200,"sku":1}`, nil, `such as "{\"id\":1}" in log.jsonl line 41`},
 		{"JSON lines of a server", "app.log", shopLog(`{"customer":"%d","ts":%s,"sku":%d}`, "unix"), nil, "rows: 40 read"},
 		{"JSON with a byte order mark", "log.json", "\ufeff" + shopLog(`{"customer":"%d","ts":%s,"sku":%d}`, "unix"), nil, "rows: 40 read"},
-		{"JSON lists without names", "log.jsonl", shopLog(`["%d",%s,%d]`, "unix"), nil, "Want an object with named fields"},
+		{"JSON lists without names", "log.jsonl", shopLog(`["%d",%s,%d]`, "unix"), nil, "log.jsonl: want an object with named fields"},
 		{"another machine", "log.csv", unix, func(o *importer.Options) { o.Sources = []string{"s3://bucket/log.csv"} }, "want a file, a folder or a pattern on this machine"},
 		{"bzip2", "log.csv.bz2", "BZh91AY&SY\xa1u\xde\x90\x00\x001\xd9\x80\x00\x10\x00\x04\x7f\xe0\x0a\x0a\x9e\x00 \x00TF\x88\xd0\x03C@\xc4OT\x0fSM\x0d\x1fZ\xc1\xc2\x88I$\x0er\x86\x0c\x82\xc1\xb8\x14\x83\x0c\xd5\x03#\x0f\x87y8\xd5\xaePTb2\xa1\x04XL\xe8\x98\x9b\x01\xdc?\x9c\xf6\x03\xaay\xfe.\xe4\x8ap\xa1!B\xeb\xbd ", nil, "rows: 6 read"},
 		{"names in Windows-1252", "log.csv", "gr\xf6\xdfe," + unix, nil, "log.csv line 1: This file is not utf-8 encoded: describe the format with the option csv, such as encoding='windows-1252'"},
