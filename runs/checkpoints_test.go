@@ -17,7 +17,7 @@ import (
 func TestListCheckpoints(t *testing.T) {
 	_, run := untrainedRun(t)
 	newest := writeNextState(t, run, run)
-	list, err := ListCheckpoints(t.Context(), opener, run)
+	list, err := ListRunCheckpoints(t.Context(), opener, run, 0)
 	noError(t, err)
 	if len(list) != 2 || list[0].Step != 2 || list[1].Step != 1 {
 		t.Fatalf("list %+v, want steps 2 and 1", list)
@@ -26,10 +26,10 @@ func TestListCheckpoints(t *testing.T) {
 		t.Errorf("newest checkpoint %+v", c)
 	}
 	noError(t, os.WriteFile(filepath.Join(newest, "manifest.json"), []byte("{"), 0o644))
-	if list, err = ListCheckpoints(t.Context(), opener, run); err != nil || len(list) != 2 || list[0].Error == "" {
+	if list, err = ListRunCheckpoints(t.Context(), opener, run, 0); err != nil || len(list) != 2 || list[0].Error == "" {
 		t.Errorf("with a damaged manifest: %+v, %v", list, err)
 	}
-	if _, err := ListCheckpoints(t.Context(), opener, t.TempDir()); exitcode.Of(t.Context(), err) != exitcode.Input {
+	if _, err := ListRunCheckpoints(t.Context(), opener, t.TempDir(), 0); exitcode.Of(t.Context(), err) != exitcode.Input {
 		t.Errorf("an empty directory: %v", err)
 	}
 }
@@ -40,7 +40,7 @@ func TestListSilentStore(t *testing.T) {
 	_, err := checkpoints.Write(t.Context(), store, "", checkpoints.Start(1, nil), []byte("{}"), checkpoints.Manifest{})
 	noError(t, err)
 	store.Refuse("open", checkpoints.ErrUnavailable)
-	if list, err := ListCheckpoints(t.Context(), backends.Opener{Relayed: store}, store.URL()); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
+	if list, err := ListRunCheckpoints(t.Context(), backends.Opener{Relayed: store}, store.URL(), 0); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
 		t.Errorf("%+v, %v; want exit code %d", list, err, exitcode.Unreachable)
 	}
 }

@@ -142,9 +142,9 @@ func TestCutRequests(t *testing.T) {
 	}
 }
 
-// TestAddUserVectors checks the copy with more user vectors, and then damages the vectors of the
+// TestAddRepresentation checks the copy with more user vectors, and then damages the vectors of the
 // items in the same space.
-func TestAddUserVectors(t *testing.T) {
+func TestAddRepresentation(t *testing.T) {
 	from, to := t.TempDir(), filepath.Join(t.TempDir(), "more")
 	m, d := openRequests(t, from, 4)
 	zeros := func(rows int) dataset.Vectors {
