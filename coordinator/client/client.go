@@ -68,6 +68,7 @@ type Client struct {
 	addrs []string
 
 	attached atomic.Pointer[grpc.ClientConn] // on which the leader has registered this worker
+	checked  atomic.Pointer[grpc.ClientConn] // the last one that has passed checkVersion
 
 	mu      sync.Mutex
 	conns   map[string]*grpc.ClientConn

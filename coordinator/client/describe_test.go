@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -12,6 +13,7 @@ func (n *fakeCoordinator) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcp
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	out := &rpcpb.ClusterResponse{SelfId: n.name, LeaderAddress: n.names, Coordinators: []*rpcpb.CoordinatorInfo{{Address: "b:1"}, {Address: "c:1"}, {Address: "x:1"}}}
+	out.LogVersion = release.Own.LogVersion()
 	if n.leads {
 		out.LeaderId, out.LeaderAddress = n.name, n.name
 	}

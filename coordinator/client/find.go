@@ -297,6 +297,9 @@ func callOnce[A any](ctx context.Context, c *Client, addr string, m call[A]) (*A
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
 	defer cancel()
+	if err := c.checkVersion(ctx, addr, conn); err != nil {
+		return nil, err
+	}
 	var trailer metadata.MD
 	answer, err := m(ctx, conn, grpc.Trailer(&trailer))
 	c.learnMembers(trailer.Get(MembersTrailer))
