@@ -21,6 +21,12 @@ import (
 
 var selectedJobs = flag.String("jobs", "", "the jobs of TestReleasedBits, with blanks between them (default: all)")
 
+// exact24Job has a gradient of several MiB.
+var exact24Job = strings.NewReplacer(
+	"width: 16, dim: 16, item_hidden: 16", "width: 64, dim: 64, item_hidden: 8192",
+	"steps: 20", "steps: 20\n  reduction: exact24",
+).Replace(shopJob)
+
 var comparedJobs = map[string]struct {
 	job    string // empty for one of scripts
 	python func(*testing.T) string
@@ -37,7 +43,7 @@ var comparedJobs = map[string]struct {
 	"jax":          {describeTorchJob("tree"), pythontest.Torch},
 	"numpy":        {describePlaneJob("sgd"), pythontest.NumPy},
 	"pinnerformer": {shopJob, pythontest.NumPy},
-	"exact24":      {wideShopJob, pythontest.NumPy},
+	"exact24":      {exact24Job, pythontest.NumPy},
 
 	"installed_script":    {"", pythontest.Torch},
 	"lightning_script":    {"", pythontest.Torch},
@@ -72,7 +78,7 @@ func TestReleasedBits(t *testing.T) {
 				return
 			}
 			old.writeFile("job.yaml", c.job)
-			if c.job == shopJob || c.job == wideShopJob {
+			if c.job == shopJob || c.job == exact24Job {
 				old.importFirstDay()
 			}
 			want := old.recallResult(c.python(t), fiveShards, func() string {
@@ -80,14 +86,6 @@ func TestReleasedBits(t *testing.T) {
 			})
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
-			}
-			if c.job == wideShopJob {
-				compareExact24(old, today)
-				old = newSite(t, buildRelease(t, version08), t.TempDir(), c.python(t))
-				old.writeFile("job.yaml", c.job)
-				old.importFirstDay()
-				compareOnMachines(old, newSite(t, today.binary, old.dir, c.python(t)), want)
-				return
 			}
 			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
 		})

@@ -108,15 +108,14 @@ func (j *watchedJob) awaitSteps(members, note string) {
 	})
 }
 
-// TestGangOnMachines: workers of version 0.6 and of today share a gang on two machines,
-// through a join. When today's replace the old ones, the gang has two levels, and then loses a
-// machine. The bits are those of the release on one worker.
+// TestGangOnMachines: workers of the last release and of today share a gang on two machines. After
+// a join the gang has two levels, and then it loses a machine. The bits are those of the release on
+// one worker.
 func TestGangOnMachines(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	old, today := shareFolder(t)
 	machines := addMachines(t)
-	old.binary = buildRelease(t, version06)
 	old.writeFile("noise.py", noise)
 	old.writeFile("job.yaml", noiseJob)
 	old.writeFile("token", old.runCommand("token new"))
@@ -128,20 +127,15 @@ func TestGangOnMachines(t *testing.T) {
 	job := &watchedJob{head: head}
 
 	start(today, 0, "a0")
-	killOld := start(old, 0, "a1")
+	start(old, 0, "a1")
 	killB0 := start(today, 1, "b0")
 	head.runCommand("job submit job.yaml --key gang")
 	job.awaitSteps("a0 a1 b0", "")
-	killOtherOld := start(old, 1, "b1")
-	job.awaitSteps("a0 a1 b0 b1", "a gang of 4 workers sums gradients in one ring, because a member is of version 0.6")
-	killOld()
-	killOtherOld()
-	start(today, 0, "a2")
-	killB2 := start(today, 1, "b2")
-	job.awaitSteps("a0 a2 b0 b2", "a gang of 4 workers on 2 machines sums gradients in two levels")
+	killB1 := start(old, 1, "b1")
+	job.awaitSteps("a0 a1 b0 b1", "a gang of 4 workers on 2 machines sums gradients in two levels")
 	killB0()
-	killB2()
-	job.awaitSteps("a0 a2", "")
+	killB1()
+	job.awaitSteps("a0 a1", "")
 	head.runCommand("job pause gang")
 	job.await("the job is paused", func() bool { return job.State == "paused" })
 

@@ -49,13 +49,12 @@ var realFaults = []struct {
 }
 
 // TestPartialFaultsOnMachines has each kind of fault of fates.TestPartialFaults once, in the
-// kernel's network. Then workers of version 0.7 join, which neither probe paths nor take
-// unequal pieces. The bits are those of the release on one worker.
+// kernel's network. Then a worker of the last release joins. The bits are those of the release on
+// one worker.
 func TestPartialFaultsOnMachines(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	old, today := shareFolder(t)
-	old.binary = buildRelease(t, version07)
 	machines := addMachines(t)
 	configure := func(commands [2]string) {
 		for i, command := range commands {

@@ -168,9 +168,7 @@ func (w *realWorld) trainLocally(c runmodel.Command, args []string) (output, fin
 func (w *realWorld) runLocal(c runmodel.Command, args []string) (output, final string) {
 	ctx, cancel := context.WithTimeout(w.Context(), limit)
 	defer cancel()
-	release := *w.site
-	release.binary = w.shared.binaries[c.Release]
-	cmd := release.newCommand(ctx, "local --lanes 1 --json report.json --dir "+c.Name, args...)
+	cmd := w.newCommand(ctx, "local --lanes 1 --json report.json --dir "+c.Name, args...)
 	stderr, err := cmd.StderrPipe()
 	noError(w.T, err)
 	noError(w.T, cmd.Start())

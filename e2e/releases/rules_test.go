@@ -23,13 +23,13 @@ import (
 var sequences = flag.Uint64("sequences", 2, "number of sequences that TestRulesOfRuns draws")
 
 // TestRulesOfRuns checks the five rules for runs with real processes. Half of the stores are
-// folders, and half are in MinIO. Some sequences begin with the binaries of 0.8 and 0.9.
+// folders, and half are in MinIO.
 func TestRulesOfRuns(t *testing.T) {
 	slowtest.Mark(t)
 	shared := newRuleFixtures(t)
 	for seed := range *sequences {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := runmodel.Draw(seed, runmodel.Release08, runmodel.Release09)
+			s := runmodel.Draw(seed)
 			storeURL := filepath.Join(t.TempDir(), "store")
 			if seed%2 == 1 {
 				storeURL = fmt.Sprint("s3://bucket/", seed)
@@ -45,7 +45,7 @@ func TestRulesOfRuns(t *testing.T) {
 type ruleFixtures struct {
 	*site
 	python      string
-	binaries    map[string]string // by runmodel.Command.Release
+	today       string // the site has the binary of the last release
 	s3          *miniotest.Server
 	denier      *denier
 	undisturbed map[string]runmodel.Result
@@ -55,8 +55,8 @@ func newRuleFixtures(t *testing.T) *ruleFixtures {
 	f := &ruleFixtures{python: pythontest.NumPy(t), s3: miniotest.Start(t, os.Getenv(minio.Variable)), undisturbed: map[string]runmodel.Result{}}
 	f.s3.MakeBucket("bucket")
 	f.denier = startDenier(t, f.s3.Address)
-	f.binaries = map[string]string{"": buildToday(t), runmodel.Release08: buildRelease(t, version08), runmodel.Release09: buildRelease(t, version09)}
-	f.site = newSite(t, f.binaries[runmodel.Release08], t.TempDir(), f.python)
+	old, today := shareFolder(t)
+	f.site, f.today = old, today.binary
 	_, err := synth.Write(filepath.Join(f.dir, "data"), synth.Options{Users: 90, Items: 60, Seed: 5})
 	noError(t, err)
 	source, err := os.ReadFile("testdata/relabelled.py")
@@ -96,7 +96,7 @@ func (f *ruleFixtures) newWorld(t *testing.T, kind runmodel.Kind, storeURL strin
 	store, err := backends.Opener{Getenv: f.s3.Getenv}.OpenStore(t.Context(), storeURL)
 	noError(t, err)
 	t.Cleanup(store.Close)
-	w := &realWorld{site: newSite(t, f.binaries[""], t.TempDir(), f.python), shared: f, kind: kind, storeURL: storeURL, store: store}
+	w := &realWorld{site: newSite(t, f.today, t.TempDir(), f.python), shared: f, kind: kind, storeURL: storeURL, store: store}
 	for name, value := range f.s3.Environment() {
 		if value == f.s3.Endpoint() {
 			value = f.denier.URL
@@ -198,12 +198,12 @@ func (w *realWorld) export(name string) string {
 	return path.Base(exported.Checkpoint)
 }
 
-// TrainUndisturbed asks version 0.9.
+// TrainUndisturbed asks the last release.
 func (w *realWorld) TrainUndisturbed(c runmodel.Command, in runmodel.Inputs) runmodel.Result {
 	key := fmt.Sprint(w.kind, c, in)
 	if _, isKnown := w.shared.undisturbed[key]; !isKnown {
 		alone := w.shared.newWorld(w.T, w.kind, filepath.Join(w.TempDir(), "store"))
-		alone.binary = w.shared.binaries[runmodel.Release09]
+		alone.binary = w.shared.binary
 		alone.runCommand("local --lanes 1 --dir "+c.Name, alone.prepare(c, in)...)
 		w.shared.undisturbed[key] = alone.Resolve(c.Name)
 	}

@@ -3,7 +3,6 @@ package releases
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -69,37 +68,16 @@ func TestReleasedStream(t *testing.T) {
 	}
 }
 
-// TestReleasedStreamWithALogin: version 0.6 has recorded a field of a secret in the names of
-// parts. After the secret is replaced, a fork trains only the rows that are left.
-func TestReleasedStreamWithALogin(t *testing.T) {
+// TestStreamWithARecordedLogin: version 0.6 has recorded a field of a secret in the names of parts.
+// Its archive has a run of tally that has stopped at step 9, and a file that came later. After the
+// secret is replaced, a fork trains only the rows that are left.
+func TestStreamWithARecordedLogin(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	old, today := shareFolder(t)
-	old.binary = buildRelease(t, version06)
-	old.environment = append(old.environment, `LOGIN={"user": "reader", "password": "made-up-first"}`)
-	today.environment = append(today.environment, `LOGIN={"user": "reader", "password": "made-up-second"}`)
-	old.writeFile("tally.py", tally+`
-import json, os
-
-def dataset(config):
-    return [(file, json.loads(os.environ["LOGIN"])) for file in sorted(Path(__file__).parent.glob("*.rows"))]
-
-def read(part):
-    return map(int, open(part[0]))
-`)
-	old.writeFile("job.yaml", strings.NewReplacer("steps: 20", "epochs: 1", "how: {", "how: {secrets: [LOGIN], ").Replace(tallyJob))
-	for day := range 5 {
-		if day == 4 {
-			old.runCommand("local job.yaml --dir half --stop-at 9")
-		}
-		var rows strings.Builder
-		for row := range 20 {
-			fmt.Fprintln(&rows, 20*day+row)
-		}
-		old.writeFile(fmt.Sprint(day, ".rows"), rows.String())
-	}
-	out := today.runCommand("local job.yaml --dir rest --resume half") + today.runCommand("local job.yaml --dir fork --resume rest --fork")
-	if got, want := fmt.Sprint(today.exportWeights("fork")), fmt.Sprint(strings.Fields(strings.Repeat("1 ", 100))); got != want {
+	s := newSite(t, buildToday(t), unpack(t, "ba8c9354-login"), pythontest.NumPy(t))
+	s.environment = append(s.environment, `LOGIN={"user": "reader", "password": "made-up-second"}`)
+	out := s.runCommand("local job.yaml --dir rest --resume half") + s.runCommand("local job.yaml --dir fork --resume rest --fork")
+	if got, want := fmt.Sprint(s.exportWeights("fork")), fmt.Sprint(strings.Fields(strings.Repeat("1 ", 100))); got != want {
 		t.Errorf("the rows were trained %s times; want once each", got)
 	}
 	if strings.Contains(out, "made-up") {
@@ -115,19 +93,4 @@ func shareFolder(t *testing.T) (old, today *site) {
 	}
 	old = newSite(t, release, t.TempDir(), pythontest.NumPy(t))
 	return old, newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
-}
-
-const (
-	version06 = "ba8c9354c7bde7ae2a21d695b5038c7134f7364c"
-	version07 = "cabb23f58aa9162e9313e7245b83dea7841251a9"
-	version08 = "393ee1927a255e01955be5b58d2962dd24e694b0"
-)
-
-// buildRelease returns a build of an older release, for tests of what only that version does.
-func buildRelease(t *testing.T, commit string) string {
-	cmd := exec.CommandContext(t.Context(), "../../scripts/released-build.sh", commit)
-	cmd.Stderr = t.Output()
-	binary, err := cmd.Output()
-	noError(t, err)
-	return strings.TrimSpace(string(binary))
 }

@@ -4,35 +4,30 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// On news, terms that version 0.7 has stored keep their recall until they are chosen again.
-func TestReleasedTermsOnNews(t *testing.T) {
+// On news, terms that version 0.7 has stored keep their recall until they are chosen again. The
+// archive has the data set, the run with its terms, and the recall that 0.7 has printed.
+func TestRecordedTermsOnNews(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	old, today := shareFolder(t)
-	old.binary = buildRelease(t, version07)
-	old.importNews("data")
-	old.writeFile("job.yaml", "what: {data: data, steps: 1, shards: 1, model: {preset: tiny}}\nhow: {deadlines: {hang: 1m}}")
-	old.runCommand("local job.yaml --dir run")
-	const choose = "checkpoint choose-terms run --data data"
-	warnsOfLeak := func() bool {
-		return strings.Contains(today.runCommand("evaluate run --data data --no-baselines"), "chosen on days of evaluated targets")
-	}
-	before := warnsOfLeak()
-	old.runCommand(choose)
-	if after := warnsOfLeak(); before || !after {
-		t.Errorf("note about terms that know the targets: %t without stored terms, %t with them", before, after)
-	}
-	recall := func(s *site) string {
-		_, row, _ := strings.Cut(s.runCommand("evaluate run --data data --no-baselines"), "\nmodel ")
+	s := newSite(t, buildToday(t), unpack(t, "cabb23f5-terms"), pythontest.NumPy(t))
+	const evaluate = "evaluate run --data data --no-baselines"
+	readRecall := func(report string) string {
+		_, row, _ := strings.Cut(report, "\nmodel ")
 		return strings.Fields(row)[0]
 	}
-	if got, want := recall(today), recall(old); got != want {
+	report := s.runCommand(evaluate)
+	if !strings.Contains(report, "chosen on days of evaluated targets") {
+		t.Errorf("expected a note about terms that know the targets:\n%s", report)
+	}
+	if got, want := readRecall(report), readRecall(s.readFile("evaluation.txt")); got != want {
 		t.Errorf("recall %s, with the release %s", got, want)
 	}
-	if text := today.runCommand(choose); !strings.Contains(text, "of the last 6 h") || recall(today) != "1.0000" {
-		t.Errorf("recall %s after\n%s", recall(today), text)
+	chosen := s.runCommand("checkpoint choose-terms run --data data")
+	if recall := readRecall(s.runCommand(evaluate)); !strings.Contains(chosen, "of the last 6 h") || recall != "1.0000" {
+		t.Errorf("recall %s after\n%s", recall, chosen)
 	}
 }
