@@ -22,8 +22,6 @@ type executor interface {
 	prepareRetry(ctx context.Context) error
 	// canRetry tells whether a new process can take over after compute has returned err.
 	canRetry(err error) bool
-	// isRunning tells whether the next request goes to a process that exists already.
-	isRunning() bool
 	// takeSettings returns the ShardRequest.Settings that the next request must have.
 	takeSettings() json.RawMessage
 	// readView returns the ShardRequest.View that the next request must have.
@@ -127,8 +125,6 @@ func (x residentExecutor) repeat(_ context.Context, request pyproc.ShardRequest,
 func (x residentExecutor) prepareRetry(ctx context.Context) error { return x.keeper.guardState(ctx) }
 
 func (x residentExecutor) canRetry(err error) bool { return isRetryable(err) && x.keeper.Holds() }
-
-func (residentExecutor) isRunning() bool { return true }
 
 // takeSettings returns nil: the settings are the process's own.
 func (residentExecutor) takeSettings() json.RawMessage { return nil }

@@ -15,13 +15,17 @@
 //
 // TestListingsOfTheLastRelease compares the output of all list and show commands of both builds.
 //
-// testdata also has the Go packages and the protocols of the last release, with which make lint
-// compares those of today.
+// TestRollingUpgrade replaces the processes of the last release during a job. No test compiles an
+// earlier one: the archives with other suffixes hold files that only their release could write.
+//
+// testdata also has the protocols of the last release, with which make lint compares today's.
 //
 // At a release, extend TestRecord with what the release newly stores, and run these commands on its
 // commit. Then add the commit to the list `recorded`, scripts/released-build.sh and .ci/promises,
-// and empty the list `corrections`. Record its level and settings in
-// internal/release/released_test.go, and open the next level in internal/release/release.go.
+// and empty the list `corrections`. Record its level in internal/release/released_test.go, and open
+// the next one in internal/release/release.go. The release becomes release.Oldest: move the rows of
+// the table of settings to internal/release/testdata/settings-of-oldest.txt, and delete the code
+// that only served the release before it.
 //
 //	make build tools
 //	TOOLS=.cache/tools scripts/release-files.sh
