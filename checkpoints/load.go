@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
-	"github.com/ringleader-dev/ringleader/exact"
 )
 
 // Load reads the checkpoint in dir. It verifies the manifest, the size and hash of every file, and

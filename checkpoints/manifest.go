@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/internal/hostprobe"
+	"github.com/ringleader-dev/ringleader/job/hostprobe"
 )
 
 // ManifestVersion is the oldest version of the layout that this package writes and reads.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -19,7 +19,7 @@ func IsNamed(storeURL string) bool {
 // checkpoint. The request lists the checkpoints of earlier submissions in the job's store, so that
 // the job's retention also counts them.
 func NewSubmission(
-	ctx context.Context, opener backends.Opener, spec job.Spec, resumed backends.Resume,
+	ctx context.Context, opener open.Opener, spec job.Spec, resumed open.Resume,
 ) (*rpcpb.SubmitJobRequest, error) {
 	canonical, err := job.Canonical(spec)
 	if err != nil {
@@ -29,15 +29,15 @@ func NewSubmission(
 	if !IsNamed(spec.How.Store) {
 		return r, nil
 	}
-	r.StorePlace = backends.FindPlace(spec.How.Store)
+	r.StorePlace = open.FindPlace(spec.How.Store)
 	for _, c := range opener.FindEarlier(ctx, spec, resumed) {
 		r.Earlier = append(r.Earlier, &rpcpb.CheckpointInfo{Step: int64(c.Step), Directory: c.Dir})
 	}
 	return r, nil
 }
 
-// describeStart tells the coordinators what this machine has found in the job's store.
-func describeStart(start backends.Start) (r *rpcpb.StartRequest, err error) {
+// DescribeStart tells the coordinators what this machine has found in the job's store.
+func DescribeStart(start open.Start) (r *rpcpb.StartRequest, err error) {
 	r = &rpcpb.StartRequest{Continues: start.Continues}
 	if start.Origin != nil {
 		r.Origin, err = start.Origin.Encode()

@@ -9,21 +9,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/claim"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
 )
 
 // readJob reads a job file, or else the job that the checkpoint of Resume stores, and its files.
 func (s *Submitter) readJob(ctx context.Context, file, key string, set []string) (spec job.Spec, files *project.Copy, notes []string, err error) {
 	if file != "" || s.Resume == "" {
-		spec, notes, err = backends.ReadJob(file, set)
+		spec, notes, err = open.ReadJob(file, set)
 	} else {
-		r := backends.StartRequest{StartNames: s.Names, Resume: s.Resume, Fork: s.Fork}
-		if spec.How.Store = backends.FindAssignedStore(set); spec.NameStore(key, job.StoreID) == nil && IsNamed(spec.How.Store) {
+		r := open.StartRequest{StartNames: s.Names, Resume: s.Resume, Fork: s.Fork}
+		if spec.How.Store = open.FindAssignedStore(set); spec.NameStore(key, job.StoreID) == nil && IsNamed(spec.How.Store) {
 			r.Store = spec.How.Store
 		}
 		spec, files, notes, err = s.Opener.ReadStoredRun(ctx, set, r)

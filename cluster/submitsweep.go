@@ -12,9 +12,9 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/project"
-	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
+	"github.com/ringleader-dev/ringleader/job/sweep"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

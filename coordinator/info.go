@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
-	"github.com/ringleader-dev/ringleader/internal/history"
-	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -41,7 +41,7 @@ func describeGeneration(g *logpb.Generation) *rpcpb.GenerationInfo {
 		Number: g.Number, FirstStep: g.ResumeStep, Reason: g.Reason, CreatedMs: g.CreatedMs, Members: memberIDs(g),
 	}
 	if state.ExchangesGradients(g) {
-		i.RingTransport = ringtransport.Name(g.RingGrpc)
+		i.RingTransport = client.NameRingTransport(g.RingGrpc)
 	}
 	for _, cause := range history.CausesOf(g.Causes, g.Reason) {
 		i.Causes = append(i.Causes, describeDetail(cause))

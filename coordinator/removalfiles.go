@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
-	"github.com/ringleader-dev/ringleader/internal/claim"
-	"github.com/ringleader-dev/ringleader/internal/outputs"
-	"github.com/ringleader-dev/ringleader/internal/project"
-	"github.com/ringleader-dev/ringleader/internal/written"
+	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )

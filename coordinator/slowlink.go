@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
-	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

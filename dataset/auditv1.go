@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -86,7 +87,7 @@ func (s *Sampler) epochOfV1(users []userOfV1, shard int, epoch int64, first, end
 		o.dealVisits(perStep)
 		for i, v := range o.visits {
 			if step := first + ringleader.Step(from+i/perStep); step < end {
-				ledger += LedgerHash(users[v.user].hash, step)
+				ledger += exact.LedgerHash(users[v.user].hash, step)
 			}
 		}
 	}

@@ -8,21 +8,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/internal/counter"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 )
-
-// LedgerHash returns the number that one visit of a user adds to the ledger, mod 2^64. The ledger
-// records which users were trained at which step, and does not depend on the order. idHash is
-// Dataset.UserHash.
-func LedgerHash(idHash uint64, step ringleader.Step) uint64 {
-	return counter.At(counter.Mix(idHash), uint64(step))
-}
 
 // Ledger returns the number that a shard adds to the ledger at a step.
 func (s *Sampler) Ledger(step ringleader.Step, shard ringleader.Shard) (sum uint64) {
 	s.withVisits(step, shard, func(visits []visit) {
 		for _, v := range visits {
-			sum += LedgerHash(s.d.UserHash(int(v.user)), step)
+			sum += exact.LedgerHash(s.d.UserHash(int(v.user)), step)
 		}
 	})
 	return sum
@@ -32,7 +25,7 @@ func (s *Sampler) Ledger(step ringleader.Step, shard ringleader.Shard) (sum uint
 // unless the batch has changed.
 func (s *Sampler) LedgerOf(b *Batch) (sum uint64) {
 	for _, u := range b.User {
-		sum += LedgerHash(s.d.UserHash(int(u)), b.Step)
+		sum += exact.LedgerHash(s.d.UserHash(int(u)), b.Step)
 	}
 	return sum
 }
@@ -46,7 +39,7 @@ func (s *Sampler) Audit(ctx context.Context, steps ringleader.Step) (uint64, err
 // LedgerOf returns the number that the requests of a batch add to the ledger, see LedgerHash.
 func (s *RequestSampler) LedgerOf(b *RequestBatch) (sum uint64) {
 	for _, r := range b.Request {
-		sum += LedgerHash(uint64(r), b.Step)
+		sum += exact.LedgerHash(uint64(r), b.Step)
 	}
 	return sum
 }
@@ -60,7 +53,7 @@ func (s *RequestSampler) Audit(ctx context.Context, steps ringleader.Step) (ledg
 // ledgerAt returns the number that a shard adds to the ledger at a step.
 func (s *RequestSampler) ledgerAt(step ringleader.Step, shard ringleader.Shard) (sum uint64) {
 	for _, r := range s.requestsOf(step, shard) {
-		sum += LedgerHash(uint64(r.Number()), step)
+		sum += exact.LedgerHash(uint64(r.Number()), step)
 	}
 	return sum
 }

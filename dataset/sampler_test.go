@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 )
 
 func stepOf(i int) ringleader.Step   { return ringleader.Step(i) }
@@ -172,7 +173,7 @@ func TestLedger(t *testing.T) {
 				t.Fatalf("step %d, shard %d: batch and formula differ", step, shard)
 			}
 			for _, u := range b.User {
-				sum += LedgerHash(d.UserHash(int(u)), stepOf(step))
+				sum += exact.LedgerHash(d.UserHash(int(u)), stepOf(step))
 			}
 		}
 	}

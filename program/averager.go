@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/internal/hostmemory"
-	"github.com/ringleader-dev/ringleader/internal/offload"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
+	"github.com/ringleader-dev/ringleader/worker/training/offload"
 )
 
 // averager implements offload.Averager. A process takes no request during a backward pass, so the

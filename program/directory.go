@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ringleader-dev/ringleader/internal/outputs"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // Fork implements training.Forker.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/allreduce/memlink"
-	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // A GPU reports its faults late, and in the words of whichever library waits for it. So an error of

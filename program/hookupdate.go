@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // The update of a trainer runs its hooks. They may validate for hours, and log figures of their

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
 )
 
 // Import is a package that a program imports from outside of its folder.

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/internal/offload"
+	"github.com/ringleader-dev/ringleader/worker/training/offload"
 )
 
 // The GPU of a PyTorch program computes the mean gradient (averager.go), and may apply a built-in

@@ -3,7 +3,7 @@ package program
 import (
 	"fmt"
 
-	"github.com/ringleader-dev/ringleader/internal/hostprobe"
+	"github.com/ringleader-dev/ringleader/job/hostprobe"
 )
 
 const whereOpened = "where the job was opened"

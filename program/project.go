@@ -14,9 +14,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/ringleader-dev/ringleader/internal/project"
-	"github.com/ringleader-dev/ringleader/internal/pyenv"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/job/project"
+	"github.com/ringleader-dev/ringleader/job/project/pyenv"
 )
 
 // setUpProject unpacks the program's project or its stored files, and opens its environment. It

@@ -1,6 +1,6 @@
 package program
 
-import "github.com/ringleader-dev/ringleader/training"
+import "github.com/ringleader-dev/ringleader/worker/training"
 
 // A worker sums the first spans over the cluster while the program computes the others. Spans are
 // those of a gradient of floats. They also give the order of buckets with which a gang begins, so

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
@@ -131,5 +131,5 @@ func (p *Program) isLowest(step ringleader.Step, s ringleader.Shard) bool {
 
 // ledgerOfStream returns what the batch that ends at a position adds to the ledger.
 func ledgerOfStream(at checkpoints.Position, step ringleader.Step) uint64 {
-	return dataset.LedgerHash(counter.Key(uint64(at.Hash), counter.Order, uint64(at.Pass), uint64(at.Place), uint64(at.Offset)), step)
+	return exact.LedgerHash(counter.Key(uint64(at.Hash), counter.Order, uint64(at.Pass), uint64(at.Place), uint64(at.Offset)), step)
 }

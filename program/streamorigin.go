@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )

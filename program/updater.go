@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/internal/offload"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
+	"github.com/ringleader-dev/ringleader/worker/training/offload"
 )
 
 // updater is the executor of a job with how.update: device, and implements offload.Updater. Its

@@ -8,8 +8,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/tensorname"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // DropFrozen returns the tensors of a whole model without those that the program makes itself:
@@ -42,8 +41,8 @@ func (d *Description) DropFrozen(model []checkpoints.RawTensor) []checkpoints.Ra
 }
 
 // listNames returns all names under which the program's model has a tensor.
-func (d *Description) listNames() tensorname.Model {
-	names := tensorname.Model{}
+func (d *Description) listNames() training.TensorNames {
+	names := training.TensorNames{}
 	for _, t := range d.Tensors {
 		names.Add(t.Name)
 	}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Prints the path of a Chromium browser, which it installs with apt-get if there is none.
 #
-#   RINGLEADER_BROWSER=$(scripts/browser.sh) go test -run Page ./e2e
+#   RINGLEADER_BROWSER=$(scripts/browser.sh) go test -run Page ./lab/e2e
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compiles device/cuda/blaslt/header_check.cpp, which compares our declarations of cuBLASLt with
+# Compiles worker/device/cuda/blaslt/header_check.cpp, which compares our declarations of cuBLASLt with
 # NVIDIA's header, and prints the directories of the libraries, versions 12 and 13. They come from
 # the packages of cublaslt-requirements.txt, which are unpacked into the cache (1 GB to download,
 # once).
@@ -24,6 +24,6 @@ if [ ! -e "$folder" ]; then
   mv -T "$partial/tree/nvidia" "$folder"
 fi
 for version in cu13 cublas; do
-  g++ -std=c++17 -fsyntax-only -I"$folder/$version/include" -I"$toolkit/include" device/cuda/blaslt/header_check.cpp
+  g++ -std=c++17 -fsyntax-only -I"$folder/$version/include" -I"$toolkit/include" worker/device/cuda/blaslt/header_check.cpp
   echo "$folder/$version/lib"
 done

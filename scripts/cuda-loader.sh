@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Builds a static libcuda.a, which binaries link instead of NVIDIA's driver. Each function of the
-# driver API forwards to device/cuda/loader/loader.h, so a binary starts without a driver. The
-# directory also gets the headers of device/cuda/include.
+# driver API forwards to worker/device/cuda/loader/loader.h, so a binary starts without a driver. The
+# directory also gets the headers of worker/device/cuda/include.
 #
 #   cuda-loader.sh TOOLKIT DIRECTORY
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lock.sh
-cd device/cuda
+cd worker/device/cuda
 toolkit=$1 directory=$2
 lock "$directory"
 [ ! -e "$directory/libcuda.a" ] || exit 0

@@ -17,7 +17,7 @@ modules() {
     GOOS=linux GOARCH=amd64 CGO_ENABLED=1 go list -e -deps -tags "$tags" -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/ringleader
   done | LC_ALL=C sort -u
   echo "Go $(go env GOROOT)"
-  echo "uPlot $PWD/gateway/static/uplot"
+  echo "uPlot $PWD/app/gateway/static/uplot"
 }
 
 # identify FILE: prints the names of the licences in a file.

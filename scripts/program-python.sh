@@ -4,7 +4,7 @@
 # NAME=VERSION from conda-forge, NAME==VERSION from PyPI and without its dependencies.
 # PACKAGES names another list than program-packages.txt.
 #
-#   RINGLEADER_TORCH=$(scripts/program-python.sh) go test ./program ./e2e
+#   RINGLEADER_TORCH=$(scripts/program-python.sh) go test ./program ./lab/e2e
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

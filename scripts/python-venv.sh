@@ -3,7 +3,7 @@
 # the cache, which is created if necessary. Without an argument, the packages are those that tests
 # need.
 #
-#   RINGLEADER_PYTHON=$(scripts/python-venv.sh) go test ./checkpoints ./serving
+#   RINGLEADER_PYTHON=$(scripts/python-venv.sh) go test ./checkpoints ./recommender/serving
 #   $(scripts/python-venv.sh scripts/bench/requirements.txt) scripts/bench/run.py
 set -euo pipefail
 requirements=$(realpath "${1:-$(dirname "$0")/python-requirements.txt}")

@@ -9,7 +9,7 @@ python=$(command -v "${1:?name a Python with PyTorch}")
 cd "$(dirname "$0")/.."
 
 source=internal/testkit/strictdevice
-emulation=device/cuda/emulation
+emulation=worker/device/cuda/emulation
 # The PTX interpreter computes 32 threads at a time, so it gains much from vector instructions.
 interpreter=(-std=c++20 -O2 -fvect-cost-model=dynamic -fvisibility=hidden -ffp-contract=off -fno-math-errno -fno-trapping-math)
 if grep -qw avx2 /proc/cpuinfo; then interpreter+=(-mavx2 -mfma -mbmi -mbmi2); fi

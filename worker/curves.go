@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 )
 
 // beginCurves prepares to record the steps of this generation. On rank 0 it starts to store them.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // firstUseWatch keeps a worker's heartbeat going while its device loads code, up to a limit.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // slowLoader makes some first uses of equal length, one after the other.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // isFork tells whether the checkpoint that the generation loads is the source of a fork. The

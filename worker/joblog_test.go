@@ -9,8 +9,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
+	"github.com/ringleader-dev/ringleader/checkpoints/runlog"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/runlog"
 )
 
 // TestLogOfAnotherJob: a worker may open a program while it still holds another job.

@@ -9,8 +9,8 @@ import (
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/engine"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // outcome says how a generation ended for this worker.

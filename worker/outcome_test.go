@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // TestFullDiskIsTheWorkersFault checks that the reason of a left generation tells a fault of this

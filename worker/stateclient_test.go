@@ -11,13 +11,13 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
-	"github.com/ringleader-dev/ringleader/device/cpu"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 	"github.com/ringleader-dev/ringleader/worker/engine"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // vector is the source of a vector of parameters that get no gradient.

@@ -11,8 +11,8 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/saver"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // obtainState gives the replica the state at the generation's first step: from the members that the

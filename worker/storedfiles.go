@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
 )
 
 // noteEditedFiles warns if the job continues the checkpoint in dir with other files than it was

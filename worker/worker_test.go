@@ -17,19 +17,19 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
 	"github.com/ringleader-dev/ringleader/allreduce/memlink"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 	"github.com/ringleader-dev/ringleader/worker/saver"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
-// e2e/fates tests workers together with a coordinator.
+// lab/e2e/fates tests workers together with a coordinator.
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
 	"github.com/ringleader-dev/ringleader/checkpoints/s3/miniotest"
 	"github.com/ringleader-dev/ringleader/checkpoints/storetest"
-	"github.com/ringleader-dev/ringleader/internal/minio"
 )
 
 const roleARN = "role_arn = arn:aws:iam::123456789012:role/train\n"

@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
 	"github.com/ringleader-dev/ringleader/checkpoints/s3/miniotest"
 	"github.com/ringleader-dev/ringleader/checkpoints/storetest"
-	"github.com/ringleader-dev/ringleader/internal/minio"
 )
 
 func minioConfig(s *miniotest.Server) Config {

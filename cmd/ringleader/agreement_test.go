@@ -153,7 +153,7 @@ func TestResultsAsJSON(t *testing.T) {
 
 // TestNewDataSetsAsJSON: a command that writes a data set prints the dataset.json of that data set.
 func TestNewDataSetsAsJSON(t *testing.T) {
-	release, err := filepath.Abs("../../e2e/releases/testdata/30110cb.tar.gz")
+	release, err := filepath.Abs("../../lab/e2e/releases/testdata/30110cb.tar.gz")
 	noError(t, err)
 	logs := map[string]string{}
 	for day, name := range []string{"first.csv", "second.csv"} {

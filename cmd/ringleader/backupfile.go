@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
@@ -75,7 +75,7 @@ func useObject(ctx context.Context, url string, use func(context.Context, checkp
 	}
 	defer store.Close()
 	if err := use(ctx, store, name); err != nil {
-		return backends.WithStoreCode(fmt.Errorf("%s: %w", folder, err))
+		return open.WithStoreCode(fmt.Errorf("%s: %w", folder, err))
 	}
 	return nil
 }

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/lab/bench"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
 func benchServe() *cobra.Command {
@@ -52,7 +52,7 @@ no own features, so the server fills them in.`,
 	f.StringVar(&o.Data, "data", "", "URL: data set (required)")
 	f.StringVar(&o.Ranker, "ranker", "", runValue+": ranker whose placements are compared")
 	f.BoolVar(&o.CountOnly, "count-only", false, "with --ranker: do not time the GPU, for example if it is emulated")
-	f.StringVar(&o.Device, "device", "cpu", "DEVICE: "+backends.DeviceNames)
+	f.StringVar(&o.Device, "device", "cpu", "DEVICE: "+devices.DeviceNames)
 	f.IntSliceVar(&o.Actions, "actions", []int{16, 100}, "N,...: actions of the user in a request")
 	f.IntSliceVar(&o.Candidates, "candidates", []int{10, 1000}, "N,...: items that a request ranks")
 	f.IntVar(&o.Rate, "rate", 100, "N: requests a second")

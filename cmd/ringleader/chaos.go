@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/minio"
-	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/lab/chaos"
 )
 
@@ -64,7 +64,7 @@ injects further faults:
 	f.StringVar(&o.Minio, "minio", os.Getenv(minio.Variable), "FILE: MinIO executable to start for s3 (default: $"+minio.Variable+")")
 	f.StringVar(&o.Python, "python", "", "FILE: a Python with NumPy; every third cluster then trains a program with its own optimizer")
 	f.StringVar(&o.Torch, "torch", "", "FILE: a Python with PyTorch; every third cluster then trains a program with a table and a joint loss")
-	f.StringVar(&o.RingTransport, "ring-transport", ringtransport.Auto, ringTransportUsage)
+	f.StringVar(&o.RingTransport, "ring-transport", client.RingAuto, ringTransportUsage)
 	f.BoolVar(&plan, "plan", false, "print the clusters and faults as flags of \"ringleader local\", and run nothing")
 	f.StringVar(&o.Dir, "dir", "", "DIR: new or empty directory for the runs (default: a temporary one); only wrong runs stay")
 	addJSONFlag(cmd, &jsonFile)

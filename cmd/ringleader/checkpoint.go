@@ -15,12 +15,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/runs"
 )
 
 func newCheckpoint() *cobra.Command {
@@ -166,12 +167,12 @@ func showModelFile(w io.Writer, name string, size int64, asJSON bool) error {
 }
 
 // identifyCheckpoint returns the fields that the JSON of all commands has about a checkpoint.
-func identifyCheckpoint(c *backends.Checkpoint) fields {
+func identifyCheckpoint(c *open.Checkpoint) fields {
 	return fields{"checkpoint": c.URL, "step": c.Manifest.Step, "state_digest": c.Manifest.State.String(), "job_digest": c.Manifest.Job.String()}
 }
 
 // describeCheckpoint returns the JSON for the text of printCheckpoint.
-func describeCheckpoint(c *backends.Checkpoint) fields {
+func describeCheckpoint(c *open.Checkpoint) fields {
 	files, tensors, parameters := []fields{}, []fields{}, 0
 	for _, f := range c.Manifest.Files {
 		files = append(files, fields{"name": f.Name, "bytes": f.Size, "sha256": f.SHA256})
@@ -192,18 +193,18 @@ func describeCheckpoint(c *backends.Checkpoint) fields {
 }
 
 // listPasses returns the lowest and the highest pass of the shards over a stream, or nil.
-func listPasses(c *backends.Checkpoint) []int64 {
+func listPasses(c *open.Checkpoint) []int64 {
 	positions, _ := c.State.Scalars.Positions.List()
-	return backends.ListPasses(positions)
+	return open.ListPasses(positions)
 }
 
-func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
+func printCheckpoint(w io.Writer, c *open.Checkpoint) error {
 	fmt.Fprintf(w, "checkpoint      %s\nstep            %d\nstate digest    %s\njob digest      %s\n",
 		c.URL, c.State.Step, c.State.Digest(), c.Manifest.Job)
 	fmt.Fprintf(w, "numerics class  %s\nusers trained   %d\ntokens          %d\nledger          %016x\n",
 		printable.Escape(c.Manifest.Numerics), c.State.Scalars.Users, c.State.Scalars.Tokens, c.State.Scalars.Ledger)
 	if passes := listPasses(c); passes != nil {
-		fmt.Fprintf(w, "passes          %s\n", backends.FormatPasses(passes))
+		fmt.Fprintf(w, "passes          %s\n", open.FormatPasses(passes))
 	}
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	for _, f := range c.Manifest.Files {
@@ -301,7 +302,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			err = setFromHere(&c.Job, set)
 		}
 		if err == nil && data != "" {
-			err = runs.ExportPinnerFormer(cmd.Context(), opener, c, data, asOf, dir, cmd.ErrOrStderr())
+			err = recommend.ExportPinnerFormer(cmd.Context(), opener, c, data, asOf, dir, cmd.ErrOrStderr())
 		} else if err == nil && dir != "" {
 			err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
 		} else if err == nil {

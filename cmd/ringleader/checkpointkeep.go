@@ -12,13 +12,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/kept"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/kept"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -80,14 +80,14 @@ func (f *keepFlags) markRun(ctx context.Context, coordinators *connection, found
 		}
 		mark, err := run.Keep(ctx)
 		if err != nil {
-			return backends.WithStoreCode(fmt.Errorf("keep %s: %w", name, err))
+			return open.WithStoreCode(fmt.Errorf("keep %s: %w", name, err))
 		}
 		return printValue(out, f.asJSON, result, "run %d of %s is kept, with %s\n",
 			run.Number, run.Store.URL(), printable.Escape(strings.Join(mark.Checkpoints, ", ")))
 	}
 	keeper, err := removeMarks(ctx, coordinators, run)
 	if err != nil {
-		return backends.WithStoreCode(fmt.Errorf("remove the marks of %s: %w", name, err))
+		return open.WithStoreCode(fmt.Errorf("remove the marks of %s: %w", name, err))
 	}
 	if keeper != "" {
 		return printValue(out, f.asJSON, result, "run %d of %s is still kept by its job; to end that, run `ringleader job keep %s --undo`\n",

@@ -14,14 +14,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/runstore"
-	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -72,7 +72,7 @@ func (f *pruneFlags) pruneStore(ctx context.Context, name string, out io.Writer)
 	}
 	plan, err := runstore.PlanPruning(ctx, store, f.keepRuns)
 	if err != nil {
-		return backends.WithStoreCode(fmt.Errorf("prune %s: %w", name, err))
+		return open.WithStoreCode(fmt.Errorf("prune %s: %w", name, err))
 	}
 	if err := f.askCluster(ctx, store, plan); err != nil {
 		return fmt.Errorf("prune %s: %w", name, err)
@@ -81,7 +81,7 @@ func (f *pruneFlags) pruneStore(ctx context.Context, name string, out io.Writer)
 		fmt.Fprintln(stderr, "ringleader: warning:", printable.Escape(strings.ReplaceAll(note, "\n", "; ")))
 	}
 	if f.yes {
-		err = backends.WithStoreCode(plan.Delete(ctx))
+		err = open.WithStoreCode(plan.Delete(ctx))
 	}
 	return errors.Join(err, f.printPruning(out, plan))
 }
@@ -96,9 +96,9 @@ func (f *pruneFlags) askCluster(ctx context.Context, store checkpoints.Store, pl
 	case errors.Is(err, checkpoints.ErrNotExist):
 		return nil
 	case errors.Is(err, checkpoints.ErrUnavailable):
-		return backends.WithStoreCode(err)
+		return open.WithStoreCode(err)
 	case err != nil:
-		return f.tolerate(backends.WithStoreCode(err))
+		return f.tolerate(open.WithStoreCode(err))
 	}
 	coordinators := f.cluster.connect()
 	defer coordinators.close()
@@ -132,7 +132,7 @@ func (f *pruneFlags) askCluster(ctx context.Context, store checkpoints.Store, pl
 		plan.SpareRunsOf(dir, answer.Needed[dir])
 	}
 	if err := plan.Discount(ctx, findUnsuccessful(ctx, store, jobs)); err != nil || !f.yes {
-		return backends.WithStoreCode(err)
+		return open.WithStoreCode(err)
 	}
 	asking, cancel = context.WithTimeout(ctx, pruneLimit)
 	defer cancel()

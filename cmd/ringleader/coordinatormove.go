@@ -13,13 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -71,7 +71,7 @@ func (m *storeMove) moveJobs(ctx context.Context, cl *client.Client, out io.Writ
 	}
 	list, lacking, err := m.checkCopies(ctx, plan)
 	if err != nil {
-		return backends.WithStoreCode(err)
+		return open.WithStoreCode(err)
 	}
 	switch {
 	case len(plan) == 0:

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/gateway/api"
-	"github.com/ringleader-dev/ringleader/runs"
 )
 
 // readStoredCurves returns the curves of a job's run in its store.
-func readStoredCurves(ctx context.Context, opener backends.Opener, storeURL string, run, points int) ([]api.Curve, error) {
+func readStoredCurves(ctx context.Context, opener open.Opener, storeURL string, run, points int) ([]api.Curve, error) {
 	stored, err := runs.ReadThinnedCurves(ctx, opener, storeURL, run, points)
 	var list []api.Curve
 	for _, s := range stored {

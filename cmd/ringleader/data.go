@@ -11,11 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/runs"
 )
 
 func newData() *cobra.Command {
@@ -75,7 +76,7 @@ The same files and options always give the same bytes.`,
 				return importer.Import(cmd.Context(), o)
 			})
 			if err != nil {
-				return backends.WithStoreCode(err)
+				return open.WithStoreCode(err)
 			}
 			return printMeta(cmd, asJSON, o.Out, meta)
 		},
@@ -159,8 +160,8 @@ func writeData(cmd *cobra.Command, out string, write func(folder, name string) (
 	_, stop := showStages(cmd)
 	defer stop()
 	ctx := cmd.Context()
-	if backends.IsLocal(out) {
-		folder, err := backends.LocalPath(out)
+	if open.IsLocal(out) {
+		folder, err := open.LocalPath(out)
 		if err != nil {
 			return meta, err
 		}
@@ -199,7 +200,7 @@ The command counts users and actions, computes the item vectors if FOLDER has no
 and completes dataset.json. "data import" gives the same digest for the same log.`,
 		Example: "  ringleader data complete shop",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			dir, err := backends.LocalPath(args[0])
+			dir, err := open.LocalPath(args[0])
 			if err != nil {
 				return exitcode.With(exitcode.Usage, err)
 			}
@@ -223,7 +224,7 @@ func dataCheck() *cobra.Command {
 			}
 			defer store.Close()
 			if problems := dataset.Check(cmd.Context(), store); len(problems) > 0 {
-				return backends.WithStoreCode(fmt.Errorf("data set %s: %w", args[0], errors.Join(problems...)))
+				return open.WithStoreCode(fmt.Errorf("data set %s: %w", args[0], errors.Join(problems...)))
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: no problem found\n", args[0])
 			return err
@@ -250,7 +251,7 @@ func dataDescribe() *cobra.Command {
 
 func dataAddVectors() *cobra.Command {
 	var asJSON bool
-	var o runs.VectorOptions
+	var o recommend.VectorOptions
 	var out string
 	cmd := &cobra.Command{
 		Use:   "add-vectors DATA",
@@ -267,7 +268,7 @@ model that was trained on the import: a later one has seen the ranker's labels.`
 		RunE: func(cmd *cobra.Command, args []string) error {
 			meta, err := writeData(cmd, out, func(folder, _ string) (dataset.Meta, error) {
 				o.Data, o.Out = args[0], folder
-				return runs.AddVectors(cmd.Context(), opener, o, cmd.ErrOrStderr())
+				return recommend.AddVectors(cmd.Context(), opener, o, cmd.ErrOrStderr())
 			})
 			if err != nil {
 				return err
@@ -326,7 +327,7 @@ the copy. Importing the log again would change all three.`,
 			defer old.Close()
 			meta, err := writeData(cmd, out, func(folder, _ string) (dataset.Meta, error) { return importer.Upgrade(cmd.Context(), old, folder) })
 			if err != nil {
-				return backends.WithStoreCode(err)
+				return open.WithStoreCode(err)
 			}
 			return printMeta(cmd, asJSON, out, meta)
 		},

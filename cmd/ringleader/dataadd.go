@@ -8,18 +8,19 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
-	"github.com/ringleader-dev/ringleader/runs"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
 func dataAdd() *cobra.Command {
 	var asJSON bool
 	var o importer.AddOptions
 	var sqlFile string
-	var device backends.DeviceOptions
+	var device devices.DeviceOptions
 	cmd := &cobra.Command{
 		Use:   "add DATA [SOURCE...] --out NEW",
 		Short: "Create a data set from an existing one and a new day of actions",
@@ -74,14 +75,14 @@ out of all later sources.`,
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
 				o.Cache = opener.DataCache()
-				return runs.AddDays(cmd.Context(), old, o, device, cmd.ErrOrStderr())
+				return recommend.AddDays(cmd.Context(), old, o, device, cmd.ErrOrStderr())
 			}
 			meta, err := writeData(cmd, o.Out, add)
 			if err != nil {
 				meta, err = confirmRepeat(cmd, o.Out, &before, add, err)
 			}
 			if err != nil {
-				return backends.WithStoreCode(err)
+				return open.WithStoreCode(err)
 			}
 			return printMeta(cmd, asJSON, o.Out, meta)
 		},

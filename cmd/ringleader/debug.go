@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/cmd/ringleader/internal/debugging"
+	"github.com/ringleader-dev/ringleader/app/debugging"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -59,7 +59,7 @@ func (d *debugFlags) debugJob(cmd *cobra.Command) error {
 	if d.steps < 0 {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("--steps %d: allowed: at least 1", d.steps))
 	}
-	if spec, _, err := backends.ReadJob(d.jobFile, d.set); err != nil {
+	if spec, _, err := open.ReadJob(d.jobFile, d.set); err != nil {
 		return err
 	} else if !spec.What.HasProgram() {
 		return exitcode.With(exitcode.Input, fmt.Errorf("job file %s: what.program is missing; want a job with a program", d.jobFile))
@@ -95,7 +95,7 @@ func (d *debugFlags) debugJob(cmd *cobra.Command) error {
 		return s.Run(ctx)
 	}
 	s.Steps = cmp.Or(s.Steps, comparedSteps)
-	if backends.DescribeProgram(m).Trainer && d.resume == "" {
+	if open.DescribeProgram(m).Trainer && d.resume == "" {
 		return s.CompareWithTrainer(ctx)
 	}
 	return s.Compare(ctx)

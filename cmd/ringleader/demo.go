@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
-	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/lab/demo"
 )
 
@@ -35,7 +35,7 @@ workers, one of which is killed, and on one worker.`,
 		Example: "  ringleader demo\n  ringleader demo --dir /tmp/demo --seed 3 --json demo.json\n" +
 			"  ringleader demo --program --set how.python=.venv/bin/python",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := ringtransport.Check(o.RingTransport); err != nil {
+			if err := client.CheckRingTransport(o.RingTransport); err != nil {
 				return exitcode.With(exitcode.Usage, err)
 			}
 			o.Out, o.Log = cmd.OutOrStdout(), cmd.ErrOrStderr()
@@ -55,7 +55,7 @@ workers, one of which is killed, and on one worker.`,
 	f.StringVar(&o.Dir, "dir", "demo-run", "DIR: directory of the demo; an earlier demo there is deleted")
 	f.Uint64Var(&o.Seed, "seed", 1, "N: seed of the job")
 	f.BoolVar(&program, "program", false, "train a PyTorch program instead")
-	f.StringVar(&o.RingTransport, "ring-transport", ringtransport.Auto, ringTransportUsage)
+	f.StringVar(&o.RingTransport, "ring-transport", client.RingAuto, ringTransportUsage)
 	addSetFlag(cmd, &o.Set)
 	addJSONFlag(cmd, &jsonFile)
 	return cmd

@@ -8,13 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/runs"
-	"github.com/ringleader-dev/ringleader/serving"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/recommender/serving"
 )
 
 func newEmbed() *cobra.Command {
-	o := runs.EmbedOptions{Program: version}
+	o := recommend.EmbedOptions{Program: version}
 	var jsonFile string
 	cmd := &cobra.Command{
 		Use:   "embed",
@@ -31,7 +31,7 @@ the files have the same bytes as after an uninterrupted run with --full.`,
 			"  ringleader embed new-run --data shop --out vectors --full",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			show, stop := showStages(cmd)
-			report, err := runs.Embed(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)
+			report, err := recommend.Embed(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)
 			stop()
 			err = errors.Join(err, show.Done())
 			if err != nil {
@@ -66,6 +66,6 @@ func printEmbeddings(w io.Writer, out string, r *serving.Report) error {
 	}
 	_, err := fmt.Fprintf(w, "generation     %s\ncurrent        %s\nas of          %s\nstate digest   %s (step %d)\n"+
 		"users          %d (%d computed, %d kept, %d in files that were finished)\nitems          %d\ndimension      %d\n",
-		backends.JoinURL(out, r.Generation), current, time.UnixMilli(r.AsOfMS).UTC().Format(time.RFC3339), r.State, r.Step, r.Users, r.Made, r.Kept, r.Found, r.Items, r.Dim)
+		open.JoinURL(out, r.Generation), current, time.UnixMilli(r.AsOfMS).UTC().Format(time.RFC3339), r.State, r.Step, r.Users, r.Made, r.Kept, r.Found, r.Items, r.Dim)
 	return err
 }

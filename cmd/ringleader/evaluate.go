@@ -8,16 +8,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/evaluation"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/runs"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
 func newEvaluate() *cobra.Command {
-	var o runs.EvaluateOptions
+	var o recommend.EvaluateOptions
 	var checkpoint, jsonFile, htmlFile string
 	var staleness []string
 	cmd := &cobra.Command{
@@ -78,7 +78,7 @@ first have a label, such as a click, beside popularity.`,
 				return evaluateRanker(cmd, c, o, jsonFile, htmlFile)
 			}
 			_, stop := showStages(cmd)
-			report, err := runs.Evaluate(cmd.Context(), opener, c, o, cmd.ErrOrStderr())
+			report, err := recommend.Evaluate(cmd.Context(), opener, c, o, cmd.ErrOrStderr())
 			stop()
 			if err != nil {
 				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
@@ -117,12 +117,12 @@ func printEvaluation(w io.Writer, r *evaluation.Report) error {
 }
 
 // evaluateRanker prints how a ranking model sorts the items that were shown to users.
-func evaluateRanker(cmd *cobra.Command, c *backends.Checkpoint, o runs.EvaluateOptions, jsonFile, htmlFile string) error {
+func evaluateRanker(cmd *cobra.Command, c *open.Checkpoint, o recommend.EvaluateOptions, jsonFile, htmlFile string) error {
 	if htmlFile != "" {
 		return exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}
 	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut", "score", "count-all-users", "k")
-	report, err := runs.EvaluateRankerOn(cmd.Context(), opener, o.Device, c, o.Data, cmd.ErrOrStderr())
+	report, err := recommend.EvaluateRankerOn(cmd.Context(), opener, o.Device, c, o.Data, cmd.ErrOrStderr())
 	if err != nil {
 		return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/ringleader-dev/ringleader/device/cuda"
+	"github.com/ringleader-dev/ringleader/worker/device/cuda"
 )
 
 // faultedVariable passes the files of cuBLASLt whose trial has faulted to the next process. Its

@@ -18,20 +18,20 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/checkpoints/runlog"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/runstore"
-	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
-	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/runlog"
 )
 
 // connection reaches the coordinators for a command that may need neither them nor a token.
@@ -77,8 +77,8 @@ func (c *connection) getJob(ctx context.Context, id string) (*rpcpb.JobInfo, err
 // foundRun is the run or the checkpoint that an argument names.
 type foundRun struct {
 	url    string
-	opener backends.Opener // reads it, if need be through the coordinators
-	job    *rpcpb.JobInfo  // nil unless the argument names a job
+	opener open.Opener    // reads it, if need be through the coordinators
+	job    *rpcpb.JobInfo // nil unless the argument names a job
 	// missing is an error if the name is neither a job's nor that of a path on this machine.
 	missing error
 }
@@ -90,7 +90,7 @@ func (r foundRun) findNewest() (string, error) {
 		return r.url, nil
 	}
 	if c := client.FindCheckpoint(r.job, -1); c != nil {
-		return backends.JoinURL(r.url, c.Directory), nil
+		return open.JoinURL(r.url, c.Directory), nil
 	} else if len(r.job.Spec) == 0 {
 		return r.url, nil
 	}
@@ -138,7 +138,7 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	if j := api.DescribeJob(run.job); parsed.Kind == runname.ByScore && j.LacksBest() {
 		printNotes(stderr, []string{printable.Escape(j.FormatBest())})
 	}
-	run.url = backends.JoinURL(run.url, dir)
+	run.url = open.JoinURL(run.url, dir)
 	return run, nil
 }
 
@@ -207,8 +207,8 @@ func isRunFolder(ctx context.Context, dir string) bool {
 	}
 	defer store.Close()
 	files, _ := store.List(ctx, "")
-	_, noState := os.Stat(filepath.Join(dir, cluster.StateFile))
-	_, noJob := os.Stat(filepath.Join(dir, backends.RunJob))
+	_, noState := os.Stat(filepath.Join(dir, local.StateFile))
+	_, noJob := os.Stat(filepath.Join(dir, open.RunJob))
 	return step != "" || noJob == nil && noState == nil || slices.ContainsFunc(files, func(f checkpoints.Info) bool {
 		return checkpoints.IsFile(f.Name) || written.IsCurve(f.Name) || written.IsList(f.Name) || f.Name == checkpoints.ManifestName && noJob == nil
 	})

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/runs"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
 func addSetFlag(cmd *cobra.Command, set *[]string) {
@@ -25,9 +25,9 @@ func addCheckpointFlags(cmd *cobra.Command, checkpoint, data *string) {
 }
 
 // addDeviceFlags adds the flags that select a device.
-func addDeviceFlags(cmd *cobra.Command, o *backends.DeviceOptions) {
+func addDeviceFlags(cmd *cobra.Command, o *devices.DeviceOptions) {
 	f := cmd.Flags()
-	f.StringVar(&o.Name, "device", "cpu", "DEVICE: "+backends.DeviceNames)
+	f.StringVar(&o.Name, "device", "cpu", "DEVICE: "+devices.DeviceNames)
 	f.StringVar(&o.ISA, "isa", "", "NAME: limit the instruction set, to get identical results on different CPUs: avx2, avx512, avx512_bf16, amx (default: the best that the CPU has)")
 	f.BoolVar(&o.OwnProducts, "own-products", false, "multiply on a GPU without cuBLASLt, to get identical results on different GPUs")
 }
@@ -51,6 +51,6 @@ func noteUnused(cmd *cobra.Command, when string, flags ...string) {
 	}
 }
 
-func addScoreFlag(cmd *cobra.Command, score *runs.Score) {
+func addScoreFlag(cmd *cobra.Command, score *recommend.Score) {
 	cmd.Flags().StringVar((*string)(score), "score", "", "NAME: learned or terms (default: learned; terms if the run has stored terms, and for leave-one-out)")
 }

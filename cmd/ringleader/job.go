@@ -10,11 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/gateway/api"
-	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 func newJob() *cobra.Command {
@@ -143,7 +142,7 @@ func jobParams() *cobra.Command {
 }
 
 // describeParams returns the JSON of job params.
-func describeParams(m model.Trainable) fields {
+func describeParams(m training.Trainable) fields {
 	tensors := []fields{}
 	for _, g := range m.Groups() {
 		for _, x := range g.Tensors {
@@ -155,7 +154,7 @@ func describeParams(m model.Trainable) fields {
 
 // printParams prints the groups of parameters with their tensors. The tensors are left out if their
 // shapes are those of the group before.
-func printParams(w io.Writer, m model.Trainable) error {
+func printParams(w io.Writer, m training.Trainable) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "PART\tSHAPE\tPARAMETERS")
 	var previous []training.Tensor

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/recommender/model"
 )
 
 func TestPrintParams(t *testing.T) {

@@ -9,13 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/runs"
+	"github.com/ringleader-dev/ringleader/app/runs/mlflow"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
-	"github.com/ringleader-dev/ringleader/runs"
-	"github.com/ringleader-dev/ringleader/runs/mlflow"
 )
 
 func jobExport() *cobra.Command {
@@ -86,7 +86,7 @@ func findRunStatus(ctx context.Context, flags *clusterFlags, s *runs.Summary) (s
 		return status, err
 	}
 	dir, _ := place.FromHere(s.Run) // the run has been read
-	if text, err := os.ReadFile(dir.Join(cluster.StateFile).String()); err == nil {
+	if text, err := os.ReadFile(dir.Join(local.StateFile).String()); err == nil {
 		if status, known := mlflowStatuses[strings.TrimSpace(string(text))]; known {
 			return status, nil
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/checkpoints/runlog"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/runlog"
 )
 
 func jobLogs() *cobra.Command {
@@ -64,7 +64,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 			case err != nil && cmd.Context().Err() != nil:
 				return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %s is not affected", args[0]))
 			case checkpoints.HasKind(err):
-				return backends.WithStoreCode(err)
+				return open.WithStoreCode(err)
 			}
 			return err
 		},

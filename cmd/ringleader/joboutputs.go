@@ -18,14 +18,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/curves"
-	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/checkpoints/curves"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/runs"
 )
 
 func jobOutputs() *cobra.Command {
@@ -64,7 +64,7 @@ warning names the files that a different run has written.`, outputs.MaxFiles, pr
 			number := run.opener.Names().FindNumber(ctx, run.newRequest())
 			files, err := outputs.ListOfRun(ctx, store, number)
 			if err != nil {
-				return backends.WithStoreCode(err)
+				return open.WithStoreCode(err)
 			}
 			if run.job == nil && len(files) > 0 {
 				// The outputs do not need the curves.
@@ -177,7 +177,7 @@ func downloadOutputs(ctx context.Context, store checkpoints.Store, files []outpu
 		case ctx.Err() != nil:
 			return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %s was not written", dir))
 		case checkpoints.HasKind(err):
-			return backends.WithStoreCode(err)
+			return open.WithStoreCode(err)
 		case err != nil:
 			return exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: write %s: %w", dir, f.Name, err))
 		}

@@ -15,12 +15,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
 )
 
 // listTravellingFiles is job submit --dry-run. It calls no coordinator.
@@ -31,7 +31,7 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 	if file == "" {
 		return exitcode.With(exitcode.Usage, errors.New("--dry-run lists the files of a job file: want FILE"))
 	}
-	spec, notes, err := backends.ReadJob(file, s.set)
+	spec, notes, err := open.ReadJob(file, s.set)
 	if err != nil {
 		return err
 	}
@@ -94,9 +94,9 @@ func (s *submitFlags) previewCopy(ctx context.Context, spec job.Spec, warn io.Wr
 		m, err := storing.PinData(ctx, &spec)
 		if err == nil {
 			printNotes(warn, m.Notes())
-			return backends.DescribeProgram(m).Copy
+			return open.DescribeProgram(m).Copy
 		}
-		if !backends.IsOutOfReach(err) {
+		if !open.IsOutOfReach(err) {
 			printNotes(warn, []string{printable.Escape("the program does not load, so the list lacks the files that it uses: " + err.Error())})
 			return nil
 		}

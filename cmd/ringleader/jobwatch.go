@@ -11,16 +11,17 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/app/divergence"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/runs"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/gateway/api"
-	"github.com/ringleader-dev/ringleader/internal/divergence"
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/progress"
-	"github.com/ringleader-dev/ringleader/internal/runstore/runname"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/runs"
 )
 
 // waitFlags are the flags of commands that wait for the end of a job.
@@ -150,11 +151,11 @@ func followProgress(
 ) (last *rpcpb.JobInfo, err error) {
 	show := newDisplay(cmd.ErrOrStderr())
 	defer show.Done()
-	var seen progress.SeenEvents
+	var seen history.SeenEvents
 	err = cl.Watch(ctx, id, func(j *rpcpb.JobInfo) error {
 		last = j
 		for _, e := range seen.SelectNew(j.Events) {
-			if !progress.RepeatsError(j, e) {
+			if !history.RepeatsError(j, e) {
 				show.Note(e.Text)
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/outputs"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
 )
 
 func TestFileAndFolderOfOneName(t *testing.T) {

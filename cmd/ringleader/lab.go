@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/coordinator"
 	"github.com/ringleader-dev/ringleader/lab/inject"
 )
@@ -33,9 +33,9 @@ func labWorker() *cobra.Command {
 				return err
 			}
 			injector := inject.New(hold)
-			supervised, ctx := cluster.Supervise(cmd.Context(), os.Stdin, os.Stdout, injector.Execute)
+			supervised, ctx := local.Supervise(cmd.Context(), os.Stdin, os.Stdout, injector.Execute)
 			defer supervised.Close()
-			cfg.Observer, cfg.DrainLimit, cfg.MachineSize = supervised, cluster.DrainLimit, machineSize
+			cfg.Observer, cfg.DrainLimit, cfg.MachineSize = supervised, local.DrainLimit, machineSize
 			cfg.OnePass, cfg.Storing = onePass, supervised.Storing
 			injector.WrapWorker(ctx, &cfg)
 			return w.runWorker(ctx, cfg)
@@ -58,7 +58,7 @@ func labCoordinator() *cobra.Command {
 				return err
 			}
 			injector := inject.New(nil)
-			supervised, ctx := cluster.Supervise(cmd.Context(), os.Stdin, os.Stdout, injector.Execute)
+			supervised, ctx := local.Supervise(cmd.Context(), os.Stdin, os.Stdout, injector.Execute)
 			defer supervised.Close()
 			injector.WrapCoordinator(&cfg)
 			return runCoordinator(ctx, cfg, c.http)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/device/cpu"
-	"github.com/ringleader-dev/ringleader/device/cuda"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
+	"github.com/ringleader-dev/ringleader/worker/device/cuda"
 )
 
 // versionNumber is the only source of the number, also for packages.

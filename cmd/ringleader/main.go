@@ -17,16 +17,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/device/cuda"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/worker/device/cuda"
 )
 
 // opener opens the stores, runs and data sets that flags and arguments name.
-var opener = backends.Opener{Getenv: os.Getenv, Environment: os.Environ()}
+var opener = open.Opener{Getenv: os.Getenv, Environment: os.Environ()}
 
 // stderr receives logs, progress and errors. In main it is a writer that waits for no reader.
 var stderr io.Writer = os.Stderr

@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringleader-dev/ringleader/gateway"
-	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/gateway"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job/jobview"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -78,7 +78,7 @@ func printRanking(w io.Writer, r gateway.Ranking, width int) error {
 	addColumn("STATE", func(_ int, j gateway.RankedJob) string { return j.State })
 	addColumn("STEP", func(_ int, j gateway.RankedJob) string { return fmt.Sprint(j.Step) })
 	for _, name := range r.Fields {
-		var f jobdiff.Field
+		var f jobview.Field
 		for _, j := range r.Jobs {
 			f.Values = append(f.Values, printable.Abbreviate(j.Values[name]))
 		}

@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/runs"
-	"github.com/ringleader-dev/ringleader/serving"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/recommender/serving"
 )
 
 func newRecommend() *cobra.Command {
-	var o runs.RecommendOptions
+	var o recommend.RecommendOptions
 	var jsonFile string
 	cmd := &cobra.Command{
 		Use:   "recommend",
@@ -35,7 +35,7 @@ model, data set or choice of flags need a new folder.`,
 				noteUnused(cmd, "without --ranker", "clock")
 			}
 			show, stop := showStages(cmd)
-			report, err := runs.Recommend(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)
+			report, err := recommend.Recommend(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)
 			stop()
 			if err = errors.Join(err, show.Done()); err != nil {
 				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))

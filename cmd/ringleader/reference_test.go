@@ -146,7 +146,7 @@ func (o apiOperation) formatQuery() string {
 }
 
 func TestReferenceOfHTTP(t *testing.T) {
-	text, err := os.ReadFile("../../gateway/openapi.json")
+	text, err := os.ReadFile("../../app/gateway/openapi.json")
 	noError(t, err)
 	var api struct {
 		Paths map[string]map[string]apiOperation
@@ -157,7 +157,7 @@ func TestReferenceOfHTTP(t *testing.T) {
 	noError(t, err)
 	introduction, _, _ := strings.Cut(string(present), "## Paths\n")
 	var page strings.Builder
-	fmt.Fprintf(&page, "%s## Paths\n\n<!-- The rest of this page is generated from gateway/openapi.json by: %s -->\n", introduction, updateCommand)
+	fmt.Fprintf(&page, "%s## Paths\n\n<!-- The rest of this page is generated from app/gateway/openapi.json by: %s -->\n", introduction, updateCommand)
 	page.WriteString("\n| request | purpose | query parameters |\n|---|---|---|\n")
 	for _, path := range slices.Sorted(maps.Keys(api.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(api.Paths[path])) {

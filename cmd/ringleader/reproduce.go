@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/evaluation/reproduction"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/lab/reproduce"
+	"github.com/ringleader-dev/ringleader/lab/reproduce/paper"
 )
 
 func newReproduce() *cobra.Command {
@@ -21,7 +21,7 @@ func newReproduce() *cobra.Command {
 		Use:   "reproduce TABLE",
 		Short: "Train the variants in a table of the paper, and compare their order with the paper's",
 		Long: `
-TABLE is ` + strings.Join(reproduction.Names(), ", ") + `,
+TABLE is ` + strings.Join(paper.Names(), ", ") + `,
 or several names, separated by commas. Two more tables train rankers, and --set
 changes them:
 
@@ -40,12 +40,12 @@ used again.`,
 			"  ringleader reproduce all --data kuairand-data --steps 120 --seeds 5 --dir grid",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return fmt.Errorf("reproduce wants one TABLE: allowed: %s", strings.Join(reproduction.Names(), ", "))
+				return fmt.Errorf("reproduce wants one TABLE: allowed: %s", strings.Join(paper.Names(), ", "))
 			}
 			if args[0] == reproduce.RankingTable || args[0] == reproduce.VisitsTable {
 				return nil
 			}
-			return reproduction.Known(args[0])
+			return paper.Known(args[0])
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Table = args[0]

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // compareStoredFiles returns a note if a script's files have changed since it trained a checkpoint.
-func compareStoredFiles(ctx context.Context, c *backends.Checkpoint, script string) (notes []string) {
+func compareStoredFiles(ctx context.Context, c *open.Checkpoint, script string) (notes []string) {
 	files, notes, err := opener.ReadCopy(ctx, c)
 	if err != nil {
 		return []string{fmt.Sprintf("a change of the script's files would go unnoticed: %v", err)}

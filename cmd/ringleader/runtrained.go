@@ -6,23 +6,23 @@ import (
 	"io"
 	"os"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/jobview"
 	"github.com/ringleader-dev/ringleader/program"
 )
 
 // findTrained returns the checkpoint of --resume if its training is complete, or nil. The script
 // then needs no workers and no directory.
-func (r *runFlags) findTrained(ctx context.Context) (*backends.Checkpoint, error) {
+func (r *runFlags) findTrained(ctx context.Context) (*open.Checkpoint, error) {
 	l := &r.local
 	if l.Resume == "" || l.Fork {
 		return nil, nil
 	}
-	c, err := opener.PeekResumed(ctx, l.Resume, backends.FindAssignedStore(r.set))
+	c, err := opener.PeekResumed(ctx, l.Resume, open.FindAssignedStore(r.set))
 	if err != nil {
 		return nil, nil // opening the job reports that, unless an earlier attempt continues
 	}
@@ -42,7 +42,7 @@ func (r *runFlags) findTrained(ctx context.Context) (*backends.Checkpoint, error
 
 // checkTrained compares the derived job with the one that has trained a model. Only the code may
 // differ: no comparison can tell whether an edit would have changed the training, so it warns.
-func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c *backends.Checkpoint, warn io.Writer) error {
+func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c *open.Checkpoint, warn io.Writer) error {
 	l, was := &r.local, c.Job.What
 	if err := r.parseJob(derived); err != nil {
 		return err
@@ -65,18 +65,18 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	now := l.Job.What
 	if now.Start = was.Start; now.DataDigest == "" {
 		// The job is for GPUs, and this machine has none.
-		now.DataDigest, now.Program.Examples = was.DataDigest, backends.DescribeProgram(m).Examples
+		now.DataDigest, now.Program.Examples = was.DataDigest, open.DescribeProgram(m).Examples
 	}
-	edits := jobdiff.Describe(now, was)
+	edits := jobview.Describe(now, was)
 	now.Program.Source, now.Program.Files = was.Program.Source, was.Program.Files
-	changes := jobdiff.ListChanges(now, was)
+	changes := jobview.ListChanges(now, was)
 	if !program.SameData(now.Program.DataSample, was.Program.DataSample) {
 		changes = append(changes, "the program's examples")
 	}
 	if len(changes) > 0 {
 		err := fmt.Errorf("--resume %s: it was trained as another job%s; "+
-			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobdiff.Format(changes))
-		return exitcode.With(exitcode.Input, opener.BlameHost(ctx, err, now, backends.DescribeProgram(m), c.URL))
+			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobview.Format(changes))
+		return exitcode.With(exitcode.Input, opener.BlameHost(ctx, err, now, open.DescribeProgram(m), c.URL))
 	}
 	fmt.Fprintf(warn, "note: training is complete, and the script goes on with the model of %s\n", printable.Escape(c.URL))
 	if edits != "" {
@@ -86,5 +86,5 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	printNotes(warn, compareStoredFiles(ctx, c, now.Program.File))
 	printNotes(warn, compareDataFiles(ctx, c.URL))
 	l.Job = c.Job
-	return checkExamples(backends.DescribeProgram(m), derived, now.Program.File)
+	return checkExamples(open.DescribeProgram(m), derived, now.Program.File)
 }

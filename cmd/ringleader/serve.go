@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/runs"
-	"github.com/ringleader-dev/ringleader/serving/server"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 )
 
 func newServe() *cobra.Command {
-	var o runs.ServeOptions
+	var o recommend.ServeOptions
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Recommend items over HTTP and gRPC, with a page to try the model",
@@ -51,7 +51,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 				stop()
 				fmt.Fprintf(cmd.OutOrStdout(), "The server is ready. Open %s in a browser.\n", url)
 			}
-			return runs.Serve(cmd.Context(), opener, o, newDaemonLog(), ready, cmd.ErrOrStderr())
+			return recommend.Serve(cmd.Context(), opener, o, newDaemonLog(), ready, cmd.ErrOrStderr())
 		},
 	}
 	f := cmd.Flags()
@@ -91,13 +91,13 @@ func addClockFlag(cmd *cobra.Command, clock *server.Clock) {
 		"NAME: the ranker's time: wall (now), data (--as-of, or the user's newest action), or auto (wall if --as-of is end and less than 30 days ago)")
 }
 
-func addRankerFlags(cmd *cobra.Command, o *runs.ServeOptions) {
+func addRankerFlags(cmd *cobra.Command, o *recommend.ServeOptions) {
 	f := cmd.Flags()
 	f.StringVar(&o.Ranker, "ranker", "", "RUN: a ranking model (what.task: rank), which sorts the found items")
 	f.StringVar(&o.RankBy, "rank-by", "", "LABEL=WEIGHT,...: the ranker's score is the sum of the labels' probabilities with these weights (default: the first label of the data set)")
 }
 
-func addSearchFlags(cmd *cobra.Command, o *runs.ServeOptions) {
+func addSearchFlags(cmd *cobra.Command, o *recommend.ServeOptions) {
 	f := cmd.Flags()
 	f.StringVar(&o.Embeddings, "embeddings", "", "URL: take the items and the score from the --out of embed, for the same model, data and time (default: compute them)")
 	f.BoolVar(&o.Index, "index", false, "search a large catalogue approximately, and log the measured recall at the start")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
@@ -21,8 +21,8 @@ const startUsage = "RUN: take the initial weights from this run or checkpoint; t
 // appendStart appends the assignment of --start-from. Unlike a path in the job file, its path
 // starts at the working directory.
 func appendStart(set *[]string, place string) (err error) {
-	if backends.IsLocal(place) {
-		place, err = backends.LocalPath(place)
+	if open.IsLocal(place) {
+		place, err = open.LocalPath(place)
 	}
 	*set = append(*set, "what.start.from="+place)
 	return err
@@ -48,7 +48,7 @@ func addStoreFilesFlag(cmd *cobra.Command, isOff *bool) {
 // more, so a failure is only added to missing.
 func (c *connection) findOrigin(ctx context.Context, flag, name string, missing *error) foundRun {
 	run, err := c.findRun(ctx, name)
-	if place.IsAbsolute(name) && backends.IsOutOfReach(err) {
+	if place.IsAbsolute(name) && open.IsOutOfReach(err) {
 		return foundRun{url: name, opener: opener} // whoever opens the job looks it up
 	} else if err != nil {
 		*missing = cmp.Or(*missing, fmt.Errorf("--%s %s: %w", flag, name, err))

@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/runs"
+	"github.com/ringleader-dev/ringleader/app/recommend"
 )
 
 func checkpointChooseTerms() *cobra.Command {
 	var asJSON bool
-	var o runs.TermsOptions
+	var o recommend.TermsOptions
 	cmd := &cobra.Command{
 		Use:   "choose-terms RUN",
 		Short: "Choose the weights of the score's terms, and store them with a model",
@@ -31,7 +31,7 @@ of the learned score, which needs no such step.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Checkpoint = args[0]
 			_, stop := showStages(cmd)
-			t, err := runs.StoreTerms(cmd.Context(), opener, o, cmd.ErrOrStderr())
+			t, err := recommend.StoreTerms(cmd.Context(), opener, o, cmd.ErrOrStderr())
 			stop()
 			if err != nil {
 				return err
@@ -50,7 +50,7 @@ of the learned score, which needs no such step.`,
 	return addJSONSwitch(cmd, &asJSON)
 }
 
-func printTerms(w io.Writer, t *runs.StoredTerms) error {
+func printTerms(w io.Writer, t *recommend.StoredTerms) error {
 	users := 0
 	for _, d := range t.Days {
 		users += d.Users

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
 )
 
 func TestHostNameOfSeveralMachines(t *testing.T) {

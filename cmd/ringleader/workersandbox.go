@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
@@ -73,7 +73,7 @@ func (w *workerFlags) listPrivate() []string {
 // hideStores returns a function that hides a folder of stores. Programs have no keys for S3.
 func hideStores(box *sandbox.Sandbox) func(url string) {
 	return func(url string) {
-		if path, err := backends.LocalPath(url); err == nil {
+		if path, err := open.LocalPath(url); err == nil {
 			box.Hide(path)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/release"
+	"github.com/ringleader-dev/ringleader/coordinator/release"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

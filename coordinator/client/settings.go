@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -28,7 +27,7 @@ func CompareSettings(own, other *rpcpb.ClusterResponse) (found []Difference) {
 		compare("--ring-encryption", modes[*own.RingClear], modes[*other.RingClear])
 	}
 	if own.RingGrpc != nil && other.RingGrpc != nil {
-		compare("--ring-transport", ringtransport.Name(*own.RingGrpc), ringtransport.Name(*other.RingGrpc))
+		compare("--ring-transport", NameRingTransport(*own.RingGrpc), NameRingTransport(*other.RingGrpc))
 	}
 	if own.KeepEndedMs != nil && other.KeepEndedMs != nil {
 		compare("--keep-ended", formatMillis(*own.KeepEndedMs), formatMillis(*other.KeepEndedMs))

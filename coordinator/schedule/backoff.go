@@ -3,7 +3,7 @@ package schedule
 import (
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 )
 
 // A job is in one of three phases towards each lender that has stated its maximum.

@@ -3,7 +3,7 @@ package schedule
 import (
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 )
 
 // findSplitClasses returns the numerics classes of the workers that a waiting job has or could have

@@ -5,10 +5,10 @@ import (
 	"path"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/coordinator/history"
+	"github.com/ringleader-dev/ringleader/coordinator/release"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
-	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/numerics"
-	"github.com/ringleader-dev/ringleader/internal/release"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 

@@ -3,8 +3,8 @@ package schedule
 import (
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
-	"github.com/ringleader-dev/ringleader/internal/history"
 )
 
 // This file collects the answers of borrowed workers for backoff.go, and asks for missing answers.

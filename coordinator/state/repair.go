@@ -3,7 +3,7 @@ package state
 import (
 	"errors"
 
-	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 

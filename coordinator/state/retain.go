@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/internal/retention"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/retention"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 

@@ -4,7 +4,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 

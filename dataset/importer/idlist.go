@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/ringleader-dev/ringleader/internal/idlist"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -25,7 +24,7 @@ func readIDList(option, path string, known knownIDs) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", option, err)
 	}
-	ids, err := idlist.Parse(string(file), known.has)
+	ids, err := spelling.ParseList(string(file), known.has)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %s %w", option, path, err)
 	}

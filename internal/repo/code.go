@@ -10,7 +10,7 @@ import (
 )
 
 // purePackages compute results that must be equal on all replicas.
-var purePackages = []string{"coordinator/state", "coordinator/schedule", "exact", "internal/counter"}
+var purePackages = []string{"coordinator/state", "coordinator/schedule", "allreduce/exact", "internal/counter"}
 
 var impureImports = []string{
 	"os", "os/exec", "os/signal", "net", "net/http", "io/fs", "io/ioutil", "syscall", "runtime", "log", "log/slog",
@@ -73,7 +73,7 @@ func checkInits(t *Tree) []string {
 func checkEnvironment(t *Tree) []string {
 	var found []string
 	for _, p := range t.Packages {
-		if isWithin(p.Dir, "cmd") || isWithin(p.Dir, "e2e") || p.Dir == "internal/testkit/pythontest" {
+		if isWithin(p.Dir, "cmd") || isWithin(p.Dir, "lab/e2e") || p.Dir == "internal/testkit/pythontest" {
 			continue
 		}
 		for _, f := range p.Code {
@@ -92,7 +92,7 @@ func checkSleeps(t *Tree) []string {
 	var found []string
 	for _, p := range t.Packages {
 		files := p.Tests
-		if p.isSuite() || isWithin(p.Dir, "e2e") {
+		if p.isSuite() || isWithin(p.Dir, "lab/e2e") {
 			files = slices.Concat(p.Code, p.Tests)
 		}
 		for _, f := range files {

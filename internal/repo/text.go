@@ -48,7 +48,7 @@ func checkSizes(t *Tree) []string {
 	return found
 }
 
-const kernelLaunches = "device/cuda/internal/kernel/kernels.go"
+const kernelLaunches = "worker/device/cuda/internal/kernel/kernels.go"
 
 // checkGeneratedHeaders finds generated files without the header of generated code, and other files
 // with that header.

@@ -3,7 +3,7 @@ package bench
 import (
 	"math/rand/v2"
 
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // allocations are the buffers of a benchmark on a device.

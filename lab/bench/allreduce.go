@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 )
 
 // AllreduceOptions are the flags of ringleader bench allreduce.
@@ -49,8 +49,8 @@ func RingPaths() []string {
 
 func (o *AllreduceOptions) checkOptions() error {
 	errs := []error{checkChoice("--path", o.Path, RingPaths())}
-	errs = append(errs, ringtransport.Check(cmp.Or(o.RingTransport, ringtransport.Auto)))
-	if o.RingTransport == ringtransport.GRPC && (o.Path == pathMemory || o.Path == pathClear) {
+	errs = append(errs, client.CheckRingTransport(cmp.Or(o.RingTransport, client.RingAuto)))
+	if o.RingTransport == client.RingGRPC && (o.Path == pathMemory || o.Path == pathClear) {
 		errs = append(errs, fmt.Errorf("--path %s with --ring-transport grpc: allowed: auto, unix, tcp, stream", o.Path))
 	}
 	for _, n := range o.Workers {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 )
 
 // Steps that are not measured, because the first ones reserve memory.
@@ -20,7 +20,7 @@ type Common struct {
 	Threads int // shards that are computed at the same time; 0: one for each CPU
 	Steps   int // measured steps
 	Program string
-	Opener  backends.Opener
+	Opener  open.Opener
 }
 
 func (o *Common) checkCommon() error {

@@ -8,9 +8,9 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/minio"
 )
 
 // CheckpointOptions are the flags of ringleader bench checkpoint.
@@ -20,7 +20,7 @@ type CheckpointOptions struct {
 	Store   string // URL; empty: a MinIO server is started
 	MinIO   string // path of the server's program
 	Program string
-	Opener  backends.Opener
+	Opener  open.Opener
 }
 
 func (o *CheckpointOptions) checkOptions() error {
@@ -88,7 +88,7 @@ func MeasureCheckpoints(ctx context.Context, o CheckpointOptions) (_ *Checkpoint
 		if err := server.MakeBucket("bench"); err != nil {
 			return nil, err
 		}
-		o.Opener, o.Store = backends.Opener{Getenv: server.Getenv}, "s3://bench"
+		o.Opener, o.Store = open.Opener{Getenv: server.Getenv}, "s3://bench"
 	}
 	store, err := o.Opener.OpenStore(ctx, o.Store)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"text/tabwriter"
 
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // CountReport has the work that one training step gives to a GPU. See device.Launch.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
@@ -92,7 +92,7 @@ func sumFileSizes(m *dataset.Meta) (sum int64) {
 
 // ShareOptions are the flags of ringleader bench share.
 type ShareOptions struct {
-	Opener  backends.Opener
+	Opener  open.Opener
 	Data    string // URL of a data set
 	Workers int    // that share the data
 }

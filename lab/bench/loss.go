@@ -10,15 +10,15 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/stats"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
 // LossOptions are the flags of ringleader bench loss.
 type LossOptions struct {
 	Common
-	Device    string // backends.DeviceOptions.Name
+	Device    string // devices.DeviceOptions.Name
 	DType     string // of matrix products: float32, bfloat16
 	Users     int    // of all shards together
 	Positions int    // of each user
@@ -115,7 +115,7 @@ func MeasureLoss(ctx context.Context, o LossOptions) (_ *LossReport, err error) 
 	if err := o.checkOptions(); err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
-	dev, err := backends.OpenDevice(backends.DeviceOptions{Name: o.Device, Lanes: o.Threads})
+	dev, err := devices.OpenDevice(devices.DeviceOptions{Name: o.Device, Lanes: o.Threads})
 	if err != nil {
 		return nil, err
 	}

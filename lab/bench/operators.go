@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/device/timed"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
 
 // timedSteps is the number of steps whose operators are timed.

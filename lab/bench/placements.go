@@ -11,17 +11,18 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/model"
-	"github.com/ringleader-dev/ringleader/runs"
-	"github.com/ringleader-dev/ringleader/serving/server"
+	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
 // PlacementOptions are the flags of ringleader bench placements.
 type PlacementOptions struct {
-	Opener     backends.Opener
+	Opener     open.Opener
 	Checkpoint string
 	Data       string
 	Device     string // cpu: only row a is measured
@@ -221,14 +222,14 @@ func (o *PlacementOptions) measureRows(
 	ctx context.Context, rows []PlacementRow, bodies [][][]byte, device string, p model.Placement,
 ) (err error) {
 	ctx, stop := context.WithCancel(ctx)
-	s := runs.ServeOptions{
+	s := recommend.ServeOptions{
 		Checkpoint: o.Checkpoint, Ranker: o.Ranker, Data: o.Data, AsOf: "end", TowersOnly: true, Listen: "127.0.0.1:0",
 		Queue: placementClients, Deadline: time.Minute,
-		Device: backends.DeviceOptions{Name: device}, Placement: string(p),
+		Device: devices.DeviceOptions{Name: device}, Placement: string(p),
 	}
 	ready, ended := make(chan string, 1), make(chan error, 1)
 	go func() {
-		ended <- runs.Serve(ctx, o.Opener, s, slog.New(slog.DiscardHandler), func(url string) { ready <- url },
+		ended <- recommend.Serve(ctx, o.Opener, s, slog.New(slog.DiscardHandler), func(url string) { ready <- url },
 			io.Discard)
 	}()
 	select {

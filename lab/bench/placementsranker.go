@@ -13,16 +13,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/device/timed"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/model"
-	"github.com/ringleader-dev/ringleader/serving/server"
+	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
+	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
 
 // baselineRow names the row of a ranker without a tower, with which table 1 compares the others.
@@ -167,11 +167,11 @@ func (o *PlacementOptions) countRows(ctx context.Context, what job.What, rows []
 	if c.catalogue, err = c.ranker.NewRankerCatalogue(ctx, data); err != nil {
 		return err
 	}
-	if c.gpu, err = backends.OpenDevice(backends.DeviceOptions{Name: o.Device, Lanes: 1}); err != nil {
+	if c.gpu, err = devices.OpenDevice(devices.DeviceOptions{Name: o.Device, Lanes: 1}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.gpu.Close()) }()
-	if c.host, err = backends.OpenDevice(backends.DeviceOptions{Name: "cpu", Lanes: 1}); err != nil {
+	if c.host, err = devices.OpenDevice(devices.DeviceOptions{Name: "cpu", Lanes: 1}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.host.Close()) }()

@@ -6,9 +6,9 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/device/timed"
 	"github.com/ringleader-dev/ringleader/internal/stats"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
 
 // replays is the number of measured repetitions of a step's matrix products.

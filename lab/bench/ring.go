@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/identity"
-	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 	"github.com/ringleader-dev/ringleader/internal/stats"
 )
 
@@ -53,7 +53,7 @@ func (o *AllreduceOptions) measureRing(ctx context.Context, n int) (rows []Allre
 		}
 		members = append(members, m)
 		plan := memberPlan{Rank: rank, Size: n, MiB: o.MiB, Codecs: o.Codecs, Path: o.Path, Rounds: o.Rounds, Key: key, Remote: len(o.Namespaces) > 0}
-		plan.InStreams = o.RingTransport == ringtransport.GRPC || o.Path == pathStream
+		plan.InStreams = o.RingTransport == client.RingGRPC || o.Path == pathStream
 		var hello memberHello
 		if err := errors.Join(m.in.Encode(plan), m.out.Decode(&hello)); err != nil {
 			return nil, fmt.Errorf("start member %d: %w", rank, err)

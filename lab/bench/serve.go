@@ -16,10 +16,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/serving/server"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 )
 
 // ServeOptions describe the load for a server that recommends items.
@@ -31,7 +31,7 @@ type ServeOptions struct {
 	Rates      []int // requests a second; 0: each client sends the next request after an answer
 	Clients    int   // largest number of requests at the same time
 	Time       time.Duration
-	Opener     backends.Opener
+	Opener     open.Opener
 }
 
 // ServeReport has the answers of a server by load.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
-	"github.com/ringleader-dev/ringleader/serving/server"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 )
 
 // TestServerLoad measures a server that refuses every fourth request, and fails every fifth one of
@@ -40,7 +40,7 @@ func TestServerLoad(t *testing.T) {
 	if _, err := synth.Write(data, synth.Options{Users: 20, Items: 20, Dim: 8, Actions: 8, Requests: 3}); err != nil {
 		t.Fatal(err)
 	}
-	o := ServeOptions{URL: stub.URL, Data: data, Candidates: 5, Rates: []int{400}, Clients: 4, Time: 50 * time.Millisecond, Opener: backends.Opener{Getenv: os.Getenv}}
+	o := ServeOptions{URL: stub.URL, Data: data, Candidates: 5, Rates: []int{400}, Clients: 4, Time: 50 * time.Millisecond, Opener: open.Opener{Getenv: os.Getenv}}
 	r, err := MeasureServer(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

@@ -3,16 +3,16 @@ package bench
 import (
 	"errors"
 
-	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
 // measureStall measures how long training waits while its state is copied, and returns the copy.
 // The state is that of a transformer with about o.MiB.
 func (o *CheckpointOptions) measureStall(r *CheckpointReport) (_ *checkpoints.State, err error) {
-	dev, err := backends.OpenDevice(backends.DeviceOptions{Name: "cpu", Lanes: 1})
+	dev, err := devices.OpenDevice(devices.DeviceOptions{Name: "cpu", Lanes: 1})
 	if err != nil {
 		return nil, err
 	}

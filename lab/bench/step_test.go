@@ -12,11 +12,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
-	"github.com/ringleader-dev/ringleader/device/cpu"
-	"github.com/ringleader-dev/ringleader/device/timed"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
+	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
 
 func TestMain(m *testing.M) {
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-var testOpener = backends.Opener{Getenv: func(string) string { return "" }}
+var testOpener = open.Opener{Getenv: func(string) string { return "" }}
 
 // checkReport checks what must hold for every report.
 func checkReport(t *testing.T, r *StepReport) {

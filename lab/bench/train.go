@@ -6,13 +6,13 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/sources"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/device/timed"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/model"
-	"github.com/ringleader-dev/ringleader/sources"
+	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
+	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
 
 // TrainOptions are the flags of ringleader bench train.
@@ -33,7 +33,7 @@ func MeasureTraining(ctx context.Context, o TrainOptions) (_ *StepReport, err er
 	if err != nil {
 		return nil, err
 	}
-	inner, err := backends.OpenDevice(backends.DeviceOptions{Name: "cpu", ISA: what.ISA, Lanes: o.Threads})
+	inner, err := devices.OpenDevice(devices.DeviceOptions{Name: "cpu", ISA: what.ISA, Lanes: o.Threads})
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/s3"
 )
@@ -39,7 +39,7 @@ func (o *CheckpointOptions) measureStore(ctx context.Context, r *CheckpointRepor
 			err = deletePlain(ctx, store, files)
 		}
 		if err != nil {
-			return backends.WithStoreCode(err)
+			return open.WithStoreCode(err)
 		}
 	}
 	r.Upload, r.Verify = summarize(upload.wall), summarize(verify.wall)

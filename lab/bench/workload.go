@@ -8,12 +8,11 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
-	"github.com/ringleader-dev/ringleader/device/timed"
 	"github.com/ringleader-dev/ringleader/internal/stats"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/model"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/device/timed"
 	"github.com/ringleader-dev/ringleader/worker/engine"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // workload is a job whose steps are measured in a gang of one worker. Workers train with the same
@@ -21,7 +20,7 @@ import (
 type workload struct {
 	name      string
 	what      job.What
-	model     model.Trainable
+	model     training.Trainable
 	dev       *timed.Device
 	sizeOf    func(step ringleader.Step) stepSize
 	closeData func()

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/cluster/local"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/ringtransport"
 )
 
 // Options are the flags of `ringleader chaos`.
@@ -42,7 +42,7 @@ func (o *Options) Check(planOnly bool) error {
 	if o.Faults < 1 || o.Round < -1 {
 		return fmt.Errorf("--faults %d, --round %d: allowed: at least 1 fault, rounds from 0", o.Faults, o.Round)
 	}
-	if err := ringtransport.Check(cmp.Or(o.RingTransport, ringtransport.Auto)); err != nil {
+	if err := client.CheckRingTransport(cmp.Or(o.RingTransport, client.RingAuto)); err != nil {
 		return err
 	}
 	switch o.Store {
@@ -74,8 +74,8 @@ func (o *Options) EachRound(f func(round int, s Schedule) error) error {
 		}
 		s.Exact24 = round%9 == 1 || round%9 == 4 // never the round of a program
 		s.addDisasters(o.Seed, round)
-		if o.RingTransport == ringtransport.GRPC {
-			s.RingTransport = ringtransport.GRPC
+		if o.RingTransport == client.RingGRPC {
+			s.RingTransport = client.RingGRPC
 			s.Clear = false   // gRPC always encrypts
 			s.OnePass = false // that needs shared memory
 		}
@@ -95,7 +95,7 @@ func (o *Options) EachRound(f func(round int, s Schedule) error) error {
 // chaos is a sequence of rounds. All fields belong to one goroutine.
 type chaos struct {
 	options             *Options
-	opener              backends.Opener
+	opener              open.Opener
 	dir                 string
 	recommender, recipe *subject  // recipe is nil without Options.Python
 	narrow              *subject  // the recommender with exact24; nil if no round trains it
@@ -108,7 +108,7 @@ type chaos struct {
 // Run runs a job undisturbed, then once in each round with faults, and compares the results. The
 // error says how many rounds were wrong; their directories stay. The report is never nil. One line
 // a round goes to log.
-func Run(ctx context.Context, opener backends.Opener, o Options, log io.Writer) (report *Report, err error) {
+func Run(ctx context.Context, opener open.Opener, o Options, log io.Writer) (report *Report, err error) {
 	began := time.Now()
 	report = &Report{Seed: o.Seed, ByKind: map[string]int{}, Rounds: []*RoundReport{}}
 	defer func() { report.Seconds = roundTenth(time.Since(began)) }()
@@ -164,12 +164,12 @@ func makeDir(dir string) (string, error) {
 // that the faults damaged.
 func (c *chaos) runFaults(
 	ctx context.Context, dir string, round int, s Schedule,
-) (*cluster.Report, map[string]bool, error) {
+) (*local.Report, map[string]bool, error) {
 	faults, err := parseFaults(s.Faults)
 	if err != nil {
-		return cluster.NewReport(), nil, err
+		return local.NewReport(), nil, err
 	}
-	o := cluster.Options{
+	o := local.Options{
 		Job: c.subjectOf(s).job, Dir: dir, Coordinators: Coordinators, Workers: s.Workers, Joiners: countJoiners(faults),
 		RaftHeartbeat: raftHeartbeat, RingClear: s.Clear, RingTransport: s.RingTransport,
 	}
@@ -180,9 +180,9 @@ func (c *chaos) runFaults(
 			o.Environment = append(o.Environment, name+"="+value)
 		}
 	}
-	plan, err := cluster.NewPlan(ctx, c.opener, o, nil)
+	plan, err := local.NewPlan(ctx, c.opener, o, nil)
 	if err != nil {
-		return cluster.NewReport(), nil, err
+		return local.NewReport(), nil, err
 	}
 	injector := newInjector(plan, faults)
 	injector.lenient, injector.machineSize, injector.onePass = true, s.MachineSize, s.OnePass
@@ -232,7 +232,7 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 	}
 	r.Wrong = append(r.Wrong, report.Deaths...)
 	for _, name := range report.Killed {
-		r.Wrong = append(r.Wrong, fmt.Sprintf("%s did not end within %v", name, cluster.StopLimit))
+		r.Wrong = append(r.Wrong, fmt.Sprintf("%s did not end within %v", name, local.StopLimit))
 	}
 	r.Wrong = append(r.Wrong, findLeaks(ctx, dir, report.Addresses, before)...)
 	fmt.Fprintln(c.log, r)

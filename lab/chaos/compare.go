@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/runs"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 )
 
 // outcome is the part of a run's result that must not depend on the cluster.
@@ -24,7 +24,7 @@ type outcome struct {
 
 // inspectRun verifies all checkpoints of a run, except the damaged ones, and which users the run
 // has trained. It returns the outcome.
-func (c *chaos) inspectRun(ctx context.Context, dir string, report *cluster.Report, damaged map[string]bool) (*outcome, error) {
+func (c *chaos) inspectRun(ctx context.Context, dir string, report *local.Report, damaged map[string]bool) (*outcome, error) {
 	store, name, err := c.opener.OpenRun(ctx, report.Checkpoint)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func verifyCheckpoints(ctx context.Context, store checkpoints.Store, damaged map
 
 // compareRun returns the differences between a run and the undisturbed run.
 func (c *chaos) compareRun(
-	ctx context.Context, dir string, report *cluster.Report, damaged map[string]bool, want *outcome,
+	ctx context.Context, dir string, report *local.Report, damaged map[string]bool, want *outcome,
 ) (wrong []string) {
 	got, err := c.inspectRun(ctx, dir, report, damaged)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"syscall"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/coordinator"
 )
 
@@ -45,7 +45,7 @@ func addSavings(faults []fault, first ringleader.Step) []fault {
 }
 
 // saveCoordinators takes the backup, or the snapshot of all disks, to which a fault will return.
-func (i *injector) saveCoordinators(ctx context.Context, c *cluster.Cluster, f fault) error {
+func (i *injector) saveCoordinators(ctx context.Context, c *local.Cluster, f fault) error {
 	dir, err := os.MkdirTemp(c.DataDir(""), "saved-")
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func (i *injector) saveCoordinators(ctx context.Context, c *cluster.Cluster, f f
 	if f.kind == kindRestore {
 		var backup []byte
 		// A backup fails if the leader changes meanwhile.
-		err := cluster.Poll(ctx, cluster.StartLimit, "a backup", func(ctx context.Context) (bool, error) {
+		err := local.Poll(ctx, local.StartLimit, "a backup", func(ctx context.Context) (bool, error) {
 			var failed error
 			backup, failed = c.Client.BackUp(ctx)
 			return failed == nil, nil
@@ -79,7 +79,7 @@ func (i *injector) saveCoordinators(ctx context.Context, c *cluster.Cluster, f f
 
 // turnBackCoordinators kills all coordinators, and starts them again with what saveCoordinators has
 // saved. It returns when all of them vote.
-func (i *injector) turnBackCoordinators(ctx context.Context, c *cluster.Cluster, f fault) error {
+func (i *injector) turnBackCoordinators(ctx context.Context, c *local.Cluster, f fault) error {
 	saved := i.saved[f.spec]
 	for _, p := range c.Coordinators {
 		if err := p.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -123,7 +123,7 @@ func (i *injector) turnBackCoordinators(ctx context.Context, c *cluster.Cluster,
 
 // undoRestore does what the manual asks of an operator who returns to a cluster that a restore has
 // replaced. Workers never do that by themselves.
-func undoRestore(c *cluster.Cluster) error {
+func undoRestore(c *local.Cluster) error {
 	for _, p := range c.Workers {
 		if err := os.RemoveAll(filepath.Join(c.DataDir(p.Name), "cluster.json")); err != nil {
 			return err
@@ -135,7 +135,7 @@ func undoRestore(c *cluster.Cluster) error {
 // damageDisk kills a coordinator, damages one of its files, and starts it again. At an even step,
 // the file is one of its log. The coordinator must have lost nothing, or else refuse to start. It
 // then gets an empty directory, as its message advises.
-func (i *injector) damageDisk(ctx context.Context, c *cluster.Cluster, target *cluster.Process, f fault) error {
+func (i *injector) damageDisk(ctx context.Context, c *local.Cluster, target *local.Process, f fault) error {
 	if len(c.Coordinators) == 1 {
 		return fmt.Errorf("no other coordinator has a copy of its log: %w", errNoTarget)
 	}
@@ -163,7 +163,7 @@ func (i *injector) damageDisk(ctx context.Context, c *cluster.Cluster, target *c
 		return err
 	}
 	target = c.Coordinators[index]
-	err = cluster.Poll(ctx, cluster.StartLimit, target.Name+" serves or has ended", func(ctx context.Context) (bool, error) {
+	err = local.Poll(ctx, local.StartLimit, target.Name+" serves or has ended", func(ctx context.Context) (bool, error) {
 		_, err := c.Client.ClusterAt(ctx, c.Addresses[index])
 		return err == nil || !target.Alive(), nil
 	})
@@ -175,7 +175,7 @@ func (i *injector) damageDisk(ctx context.Context, c *cluster.Cluster, target *c
 	case target.Alive():
 		return nil
 	}
-	refusal := cluster.Message{From: target, Ended: true}.CheckEnd()
+	refusal := local.Message{From: target, Ended: true}.CheckEnd()
 	target.Dismissed = true
 	if !strings.Contains(refusal.Error(), "part of the directory was lost") {
 		return fmt.Errorf("%s, and no remedy is named: %w", damage, refusal)

@@ -11,18 +11,18 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/lab/chaos/internal/faulthttp"
 	"github.com/ringleader-dev/ringleader/lab/inject"
 )
 
-// injector injects faults into a run. It implements cluster.Hook: workers wait at the step of each
+// injector injects faults into a run. It implements local.Hook: workers wait at the step of each
 // fault until the injector has injected it.
 type injector struct {
-	plan    *cluster.Plan
+	plan    *local.Plan
 	server  *s3Server // that has the run's store; nil: another store
 	lenient bool      // a fault without a target is reported, and no error
 
@@ -31,14 +31,14 @@ type injector struct {
 
 	pending  []fault // in the order of their steps
 	injected []*injection
-	costs    []*cluster.FaultCost
+	costs    []*local.FaultCost
 
 	completed   ringleader.Step // highest step that a worker has completed
 	completedAt time.Time
-	waiting     map[*cluster.Process]cluster.Event // workers that wait at a step
-	step        ringleader.Step                    // at which faults are being injected
-	release     []ringleader.Step                  // steps of the faults that were injected there
-	joining     *injection                         // the step waits until the gang knows of it
+	waiting     map[*local.Process]local.Event // workers that wait at a step
+	step        ringleader.Step                // at which faults are being injected
+	release     []ringleader.Step              // steps of the faults that were injected there
+	joining     *injection                     // the step waits until the gang knows of it
 	gang        gangState
 	// coordinators to restart, see restartCoordinators
 	restarts   []int
@@ -53,19 +53,19 @@ type injector struct {
 // injection is a fault that was injected, and whose cost is being measured.
 type injection struct {
 	fault
-	cost    *cluster.FaultCost
+	cost    *local.FaultCost
 	at      time.Time
-	joiner  *cluster.Process // of the fault "join"
+	joiner  *local.Process   // of the fault "join"
 	request *faulthttp.Fault // waits for a request to the S3 server
 	longest time.Duration    // time between two steps since a fault of coordinators
 }
 
-func newInjector(plan *cluster.Plan, faults []fault) *injector {
-	return &injector{plan: plan, pending: addSavings(faults, plan.Resumed.Step), costs: []*cluster.FaultCost{},
-		waiting: map[*cluster.Process]cluster.Event{}, damaged: map[string]bool{}, saved: map[string]string{}}
+func newInjector(plan *local.Plan, faults []fault) *injector {
+	return &injector{plan: plan, pending: addSavings(faults, plan.Resumed.Step), costs: []*local.FaultCost{},
+		waiting: map[*local.Process]local.Event{}, damaged: map[string]bool{}, saved: map[string]string{}}
 }
 
-// WorkerFlags implements cluster.Hook: a worker that starts now waits at the steps of the pending
+// WorkerFlags implements local.Hook: a worker that starts now waits at the steps of the pending
 // faults.
 func (i *injector) WorkerFlags() []string {
 	var steps []string
@@ -82,8 +82,8 @@ func (i *injector) WorkerFlags() []string {
 	return flags
 }
 
-// HandleMessage implements cluster.Hook.
-func (i *injector) HandleMessage(ctx context.Context, c *cluster.Cluster, m cluster.Message) error {
+// HandleMessage implements local.Hook.
+func (i *injector) HandleMessage(ctx context.Context, c *local.Cluster, m local.Message) error {
 	switch {
 	case m.Ended:
 		delete(i.waiting, m.From)
@@ -97,7 +97,7 @@ func (i *injector) HandleMessage(ctx context.Context, c *cluster.Cluster, m clus
 
 // handleStep measures the costs of earlier faults. When all members of the generation wait at the
 // step of a fault, handleStep injects the fault.
-func (i *injector) handleStep(ctx context.Context, c *cluster.Cluster, m cluster.Message) error {
+func (i *injector) handleStep(ctx context.Context, c *local.Cluster, m local.Message) error {
 	i.measureCosts(m)
 	if m.Step > i.completed {
 		i.completed, i.completedAt = m.Step, m.At
@@ -126,9 +126,9 @@ func (i *injector) handleStep(ctx context.Context, c *cluster.Cluster, m cluster
 // injectDue injects the faults that are due at the current step, and releases the workers. A fault
 // of an earlier step is due too: if a generation ends at the step, the next one does not complete
 // the step. After a fault "join" the others wait until the gang knows of the worker.
-func (i *injector) injectDue(ctx context.Context, c *cluster.Cluster) error {
+func (i *injector) injectDue(ctx context.Context, c *local.Cluster) error {
 	for i.joining == nil && len(i.pending) > 0 && i.pending[0].step <= i.step {
-		n := &injection{fault: i.pending[0], cost: &cluster.FaultCost{Fault: i.pending[0].spec}, at: time.Now()}
+		n := &injection{fault: i.pending[0], cost: &local.FaultCost{Fault: i.pending[0].spec}, at: time.Now()}
 		i.pending, i.release = i.pending[1:], append(i.release, n.step)
 		if n.isSaving {
 			if err := i.saveCoordinators(ctx, c, n.fault); err != nil {
@@ -155,7 +155,7 @@ func (i *injector) injectDue(ctx context.Context, c *cluster.Cluster) error {
 	return nil
 }
 
-func (i *injector) releaseWorkers(c *cluster.Cluster) {
+func (i *injector) releaseWorkers(c *local.Cluster) {
 	clear(i.waiting)
 	for _, w := range c.Workers {
 		for _, step := range i.release {
@@ -166,7 +166,7 @@ func (i *injector) releaseWorkers(c *cluster.Cluster) {
 }
 
 // measureCosts adds a completed step to the costs of the faults before it.
-func (i *injector) measureCosts(m cluster.Message) {
+func (i *injector) measureCosts(m local.Message) {
 	for _, n := range i.injected {
 		switch {
 		case n.target == targetLeader || n.target == targetCoordinators:
@@ -191,8 +191,8 @@ func roundSeconds(d time.Duration) *float64 {
 	return &s
 }
 
-// FinishRun implements cluster.Hook. A run that succeeds before a fault had its effect is an error.
-func (i *injector) FinishRun(report *cluster.Report, succeeded bool) error {
+// FinishRun implements local.Hook. A run that succeeds before a fault had its effect is an error.
+func (i *injector) FinishRun(report *local.Report, succeeded bool) error {
 	report.Faults = i.costs
 	for _, n := range i.injected {
 		if n.request != nil && n.request.RequestCount() == 0 {
@@ -215,15 +215,15 @@ func (i *injector) FinishRun(report *cluster.Report, succeeded bool) error {
 
 // RunFaults runs a job and injects faults, which are values of --fault. Faults that cannot have an
 // effect on the run are an error, both before and after it.
-func RunFaults(ctx context.Context, opener backends.Opener, o cluster.Options, specs []string, show *progress.Display) (*cluster.Report, error) {
+func RunFaults(ctx context.Context, opener open.Opener, o local.Options, specs []string, show *progress.Display) (*local.Report, error) {
 	faults, err := parseFaults(specs)
 	if err != nil {
-		return cluster.NewReport(), exitcode.With(exitcode.Usage, err)
+		return local.NewReport(), exitcode.With(exitcode.Usage, err)
 	}
 	o.Joiners = countJoiners(faults)
-	plan, err := cluster.NewPlan(ctx, opener, o, show)
+	plan, err := local.NewPlan(ctx, opener, o, show)
 	if err != nil {
-		return cluster.NewReport(), err
+		return local.NewReport(), err
 	}
 	if i := slices.IndexFunc(faults, func(f fault) bool { return f.target == targetServer }); i >= 0 {
 		err = fmt.Errorf("--fault %q: the run has no S3 server of its own; ringleader chaos --store s3 has one", faults[i].spec)
@@ -231,7 +231,7 @@ func RunFaults(ctx context.Context, opener backends.Opener, o cluster.Options, s
 		err = checkFaults(faults, plan.Workers, plan.Resumed.Step, plan.Job.LastStep())
 	}
 	if err != nil {
-		return cluster.NewReport(), exitcode.With(exitcode.Usage, err)
+		return local.NewReport(), exitcode.With(exitcode.Usage, err)
 	}
 	return plan.Run(ctx, newInjector(plan, faults))
 }

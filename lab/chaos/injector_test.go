@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -16,43 +16,43 @@ import (
 type testRun struct {
 	*testing.T
 	*injector
-	cluster *cluster.Cluster
+	cluster *local.Cluster
 	began   time.Time
 }
 
 func startRun(t *testing.T, specs ...string) *testRun {
 	t.Helper()
-	plan := &cluster.Plan{Show: progress.New(io.Discard, false, time.Now)}
-	workers := []*cluster.Process{{Name: "worker-0"}, {Name: "worker-1"}, {Name: "worker-2"}}
-	return &testRun{t, newInjector(plan, mustParse(t, specs...)), &cluster.Cluster{Workers: workers}, time.Now()}
+	plan := &local.Plan{Show: progress.New(io.Discard, false, time.Now)}
+	workers := []*local.Process{{Name: "worker-0"}, {Name: "worker-1"}, {Name: "worker-2"}}
+	return &testRun{t, newInjector(plan, mustParse(t, specs...)), &local.Cluster{Workers: workers}, time.Now()}
 }
 
 // completeStep has a worker report a step.
-func (r *testRun) completeStep(worker int, at time.Duration, e cluster.Event) {
+func (r *testRun) completeStep(worker int, at time.Duration, e local.Event) {
 	r.Helper()
 	e.Name = "step"
-	noError(r.T, r.HandleMessage(r.Context(), r.cluster, cluster.Message{Event: e, From: r.cluster.Workers[worker], At: r.began.Add(at)}))
+	noError(r.T, r.HandleMessage(r.Context(), r.cluster, local.Message{Event: e, From: r.cluster.Workers[worker], At: r.began.Add(at)}))
 }
 
 // TestCosts: a fault costs the time to the next completed step, a worker that joins the time to its
 // first step, and a lost leader the longest step of the five seconds after the loss.
 func TestCosts(t *testing.T) {
 	r := startRun(t)
-	r.completeStep(0, 0, cluster.Event{Step: 5})
-	addFault := func(kind, target string, joiner *cluster.Process) *cluster.FaultCost {
-		n := &injection{fault: fault{kind: kind, target: target, step: 5}, cost: &cluster.FaultCost{}, at: r.began, joiner: joiner}
+	r.completeStep(0, 0, local.Event{Step: 5})
+	addFault := func(kind, target string, joiner *local.Process) *local.FaultCost {
+		n := &injection{fault: fault{kind: kind, target: target, step: 5}, cost: &local.FaultCost{}, at: r.began, joiner: joiner}
 		r.injected = append(r.injected, n)
 		return n.cost
 	}
 	kill, join, leader := addFault("kill", targetWorker, nil), addFault("join", targetWorker, r.cluster.Workers[2]), addFault("kill", targetLeader, nil)
-	r.completeStep(1, 10*time.Millisecond, cluster.Event{Step: 5}) // not a new step
-	r.completeStep(0, 300*time.Millisecond, cluster.Event{Step: 6})
-	r.completeStep(1, 1300*time.Millisecond, cluster.Event{Step: 7})
-	r.completeStep(2, 1500*time.Millisecond, cluster.Event{Step: 8})
-	r.completeStep(0, 6500*time.Millisecond, cluster.Event{Step: 9})
-	r.completeStep(0, 20*time.Second, cluster.Event{Step: 10}) // long after the faults
+	r.completeStep(1, 10*time.Millisecond, local.Event{Step: 5}) // not a new step
+	r.completeStep(0, 300*time.Millisecond, local.Event{Step: 6})
+	r.completeStep(1, 1300*time.Millisecond, local.Event{Step: 7})
+	r.completeStep(2, 1500*time.Millisecond, local.Event{Step: 8})
+	r.completeStep(0, 6500*time.Millisecond, local.Event{Step: 9})
+	r.completeStep(0, 20*time.Second, local.Event{Step: 10}) // long after the faults
 	for name, c := range map[string]struct {
-		cost *cluster.FaultCost
+		cost *local.FaultCost
 		want float64
 	}{"kill": {kill, .3}, "join": {join, 1.5}, "leader": {leader, 5}} {
 		if got := c.cost.RecoverySeconds; got == nil || *got != c.want {
@@ -67,21 +67,21 @@ func TestInjectAtStep(t *testing.T) {
 	if got := r.WorkerFlags(); !slices.Equal(got, []string{"--hold", "5,7"}) {
 		t.Errorf("workers start with %q, want the steps 5 and 7", got)
 	}
-	r.completeStep(0, 0, cluster.Event{Step: 5, Size: 3, Generation: 1})
-	r.completeStep(1, 0, cluster.Event{Step: 5, Size: 3, Generation: 1})
-	r.completeStep(2, 0, cluster.Event{Step: 4, Size: 3, Generation: 1})
-	r.completeStep(2, 0, cluster.Event{Step: 5, Size: 2, Generation: 2}) // another generation
+	r.completeStep(0, 0, local.Event{Step: 5, Size: 3, Generation: 1})
+	r.completeStep(1, 0, local.Event{Step: 5, Size: 3, Generation: 1})
+	r.completeStep(2, 0, local.Event{Step: 4, Size: 3, Generation: 1})
+	r.completeStep(2, 0, local.Event{Step: 5, Size: 2, Generation: 2}) // another generation
 	if len(r.waiting) != 3 || len(r.injected) != 0 {
 		t.Fatalf("%d workers wait, and %d faults were injected: want 3, and none", len(r.waiting), len(r.injected))
 	}
-	r.completeStep(2, 0, cluster.Event{Step: 5, Size: 3, Generation: 1})
+	r.completeStep(2, 0, local.Event{Step: 5, Size: 3, Generation: 1})
 	if len(r.waiting) != 0 || len(r.injected) != 1 || !r.cluster.Workers[1].Dismissed {
 		t.Errorf("%d workers wait, and %d faults were injected: want none, and worker 1 drained", len(r.waiting), len(r.injected))
 	}
 	if got := r.WorkerFlags(); !slices.Equal(got, []string{"--hold", "7"}) {
 		t.Errorf("a new worker starts with %q, want step 7", got)
 	}
-	report := cluster.NewReport()
+	report := local.NewReport()
 	if err := r.FinishRun(report, true); err == nil || !strings.Contains(err.Error(), "flip:worker:0@7") || len(report.Faults) != 1 {
 		t.Errorf("the run ends before step 7: %v, %+v; want an error", err, report.Faults)
 	}
@@ -109,7 +109,7 @@ func TestNoTarget(t *testing.T) {
 			r.lenient, r.plan.Job = lenient, c.job
 			var err error
 			for _, w := range r.cluster.Workers[:c.members] {
-				err = r.HandleMessage(t.Context(), r.cluster, cluster.Message{Event: cluster.Event{Name: "step", Step: 7, Size: c.members}, From: w, At: r.began})
+				err = r.HandleMessage(t.Context(), r.cluster, local.Message{Event: local.Event{Name: "step", Step: 7, Size: c.members}, From: w, At: r.began})
 			}
 			if (err == nil) != (lenient || c.want == "") {
 				t.Errorf("%s, lenient %v: %v", c.fault, lenient, err)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/lab/inject"
 )
 
@@ -17,7 +17,7 @@ type gangState struct {
 }
 
 // followJoin handles the events on which the end of a join depends.
-func (i *injector) followJoin(ctx context.Context, c *cluster.Cluster, m cluster.Message) error {
+func (i *injector) followJoin(ctx context.Context, c *local.Cluster, m local.Message) error {
 	switch m.Name {
 	case "joined":
 		i.gang = gangState{start: m.Step}
@@ -39,7 +39,7 @@ func (i *injector) followJoin(ctx context.Context, c *cluster.Cluster, m cluster
 // advanceDeafGang lets the gang make one more step if it cannot hear of the joiner at this one.
 // The leader asks a gang only once, and only after the report of its first step. A job without a
 // program needs no such help, because its wait is short.
-func (i *injector) advanceDeafGang(c *cluster.Cluster) {
+func (i *injector) advanceDeafGang(c *local.Cluster) {
 	canHear := !i.gang.isAsked && i.step > i.gang.start+1
 	if canHear || !i.waitsForProgram() || i.joining.joiner == nil || i.joining.at.IsZero() {
 		return
@@ -57,7 +57,7 @@ func (i *injector) waitsForProgram() bool { return !i.lenient && i.plan.Job.What
 // limitJoin ends the wait for the gang to hear of a new worker, or of a job that takes one. A gang
 // that is itself being replaced does not hear of it. A new worker first opens the job's program,
 // and a short job would end meanwhile.
-func (i *injector) limitJoin(c *cluster.Cluster) {
+func (i *injector) limitJoin(c *local.Cluster) {
 	joining, limit := i.joining, time.Second
 	if i.waitsForProgram() {
 		limit += time.Duration(i.plan.Job.How.Deadlines.Assemble)
@@ -70,7 +70,7 @@ func (i *injector) limitJoin(c *cluster.Cluster) {
 	})
 }
 
-func (i *injector) finishJoin(ctx context.Context, c *cluster.Cluster) error {
+func (i *injector) finishJoin(ctx context.Context, c *local.Cluster) error {
 	i.joining = nil
 	return i.injectDue(ctx, c)
 }

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 )
 
 // handles counts the open files of this process by name, its sockets and pipes by kind, and its
@@ -61,7 +61,7 @@ func findLeaks(ctx context.Context, dir string, addresses []string, before handl
 		_ = l.Close()
 	}
 	var more []string
-	err := cluster.Poll(ctx, cluster.StopLimit, "handles of the run are closed", func(context.Context) (bool, error) {
+	err := local.Poll(ctx, local.StopLimit, "handles of the run are closed", func(context.Context) (bool, error) {
 		now, err := countHandles()
 		more = now.subtractHandles(before)
 		return len(more) == 0, err

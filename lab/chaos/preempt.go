@@ -6,14 +6,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // preemptGang submits a job of one step and the highest priority, which takes a worker from the
 // gang. The gang waits at its step until it is told to change.
-func (i *injector) preemptGang(ctx context.Context, c *cluster.Cluster, n *injection) error {
+func (i *injector) preemptGang(ctx context.Context, c *local.Cluster, n *injection) error {
 	for _, at := range i.waiting {
 		if at.Size < 2 {
 			return fmt.Errorf("the gang has no worker that it could do without: %w", errNoTarget)

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/lab/inject"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -21,7 +21,7 @@ import (
 var errNoTarget = errors.New("no target")
 
 // injectFault injects one fault.
-func (i *injector) injectFault(ctx context.Context, c *cluster.Cluster, n *injection) (err error) {
+func (i *injector) injectFault(ctx context.Context, c *local.Cluster, n *injection) (err error) {
 	switch n.target {
 	case targetWorkers:
 		return i.restartProcesses(c, slices.DeleteFunc(slices.Clone(c.Workers), isGone)...)
@@ -59,7 +59,7 @@ func (i *injector) injectFault(ctx context.Context, c *cluster.Cluster, n *injec
 }
 
 // isGone tells whether a process has ended or is about to.
-func isGone(p *cluster.Process) bool { return !p.Alive() || p.Dismissed }
+func isGone(p *local.Process) bool { return !p.Alive() || p.Dismissed }
 
 // orders has the order for each kind of fault that a process injects into itself. Other such
 // kinds have the name of their order.
@@ -79,7 +79,7 @@ func (f fault) formatOrder() string {
 }
 
 // injectProcessFault injects a fault into one worker or coordinator.
-func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, target *cluster.Process, f fault) error {
+func (i *injector) injectProcessFault(ctx context.Context, c *local.Cluster, target *local.Process, f fault) error {
 	if isGone(target) {
 		return fmt.Errorf("%s does not run: %w", target.Name, errNoTarget)
 	}
@@ -129,15 +129,15 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 
 // breakLinks has the links of one member break, at a write that the fault's step selects. Two steps
 // of a small job take about as many writes as it may select.
-func (i *injector) breakLinks(c *cluster.Cluster, f fault) {
-	members := slices.DeleteFunc(slices.Clone(c.Workers), func(p *cluster.Process) bool { _, waits := i.waiting[p]; return !waits })
+func (i *injector) breakLinks(c *local.Cluster, f fault) {
+	members := slices.DeleteFunc(slices.Clone(c.Workers), func(p *local.Process) bool { _, waits := i.waiting[p]; return !waits })
 	n := f.placeSeed() >> 32
 	members[n%uint64(len(members))].Send(fmt.Sprintf("%s %d", inject.BreakLinks, n>>8%24))
 }
 
 // restartProcesses kills all processes before it starts the first one again, so that their state is
 // lost.
-func (i *injector) restartProcesses(c *cluster.Cluster, processes ...*cluster.Process) error {
+func (i *injector) restartProcesses(c *local.Cluster, processes ...*local.Process) error {
 	for _, p := range processes {
 		if err := p.Kill(); err != nil {
 			return err
@@ -157,7 +157,7 @@ func (i *injector) restartProcesses(c *cluster.Cluster, processes ...*cluster.Pr
 const restartPause = time.Second
 
 // restartCoordinators restarts all coordinators one after the other, while training continues.
-func (i *injector) restartCoordinators(ctx context.Context, c *cluster.Cluster) error {
+func (i *injector) restartCoordinators(ctx context.Context, c *local.Cluster) error {
 	for index := range c.Coordinators {
 		i.restarts = append(i.restarts, index)
 	}
@@ -168,7 +168,7 @@ func (i *injector) restartCoordinators(ctx context.Context, c *cluster.Cluster) 
 	return i.restartNextCoordinator(ctx, c)
 }
 
-func (i *injector) restartNextCoordinator(ctx context.Context, c *cluster.Cluster) error {
+func (i *injector) restartNextCoordinator(ctx context.Context, c *local.Cluster) error {
 	if len(i.restarts) == 0 {
 		i.restarting = false
 		return nil
@@ -187,7 +187,7 @@ func (i *injector) restartNextCoordinator(ctx context.Context, c *cluster.Cluste
 
 // partitionCoordinator separates a coordinator from the others for a time. Each side suspends the
 // connections that it has dialed to the other side.
-func partitionCoordinator(c *cluster.Cluster, target *cluster.Process, duration time.Duration) {
+func partitionCoordinator(c *local.Cluster, target *local.Process, duration time.Duration) {
 	index := slices.Index(c.Coordinators, target)
 	coordinators, address := slices.Clone(c.Coordinators), c.Addresses[index]
 	others := strings.Join(slices.Delete(slices.Clone(c.Addresses), index, index+1), ",")
@@ -207,7 +207,7 @@ func partitionCoordinator(c *cluster.Cluster, target *cluster.Process, duration 
 // loseDisk kills a coordinator, deletes its data, and starts an empty process at its address.
 // loseDisk returns when the empty process is a voting member: until then the cluster cannot lose
 // another one.
-func (i *injector) loseDisk(ctx context.Context, c *cluster.Cluster, target *cluster.Process) error {
+func (i *injector) loseDisk(ctx context.Context, c *local.Cluster, target *local.Process) error {
 	lost, err := awaitVoter(ctx, c, target)
 	if err != nil {
 		return err
@@ -220,7 +220,7 @@ func (i *injector) loseDisk(ctx context.Context, c *cluster.Cluster, target *clu
 
 // replaceDisk starts a coordinator that has ended with an empty directory. It returns when the
 // coordinator votes under a different id than the lost one.
-func replaceDisk(ctx context.Context, c *cluster.Cluster, ended *cluster.Process, lost string) error {
+func replaceDisk(ctx context.Context, c *local.Cluster, ended *local.Process, lost string) error {
 	address := c.Addresses[slices.Index(c.Coordinators, ended)]
 	if err := os.RemoveAll(c.DataDir(ended.Name)); err != nil {
 		return err
@@ -235,7 +235,7 @@ func replaceDisk(ctx context.Context, c *cluster.Cluster, ended *cluster.Process
 }
 
 // awaitVoter returns the id of a coordinator as soon as it has a vote.
-func awaitVoter(ctx context.Context, c *cluster.Cluster, p *cluster.Process) (id string, err error) {
+func awaitVoter(ctx context.Context, c *local.Cluster, p *local.Process) (id string, err error) {
 	address := c.Addresses[slices.Index(c.Coordinators, p)]
 	err = c.WaitUntil(ctx, p.Name+" votes", func(info *rpcpb.ClusterResponse) bool {
 		id = findVoter(info, address)

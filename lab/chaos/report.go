@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 )
 
 // Report is the result of all rounds. `ringleader chaos --json` writes it.
@@ -35,7 +35,7 @@ type RoundReport struct {
 }
 
 // countFaults adds the faults of a round to the report.
-func (c *chaos) countFaults(r *RoundReport, report *cluster.Report) {
+func (c *chaos) countFaults(r *RoundReport, report *local.Report) {
 	injected := map[string]bool{}
 	for _, f := range report.Faults {
 		injected[f.Fault] = f.Missed == ""

@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/internal/minio"
+	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/lab/chaos/internal/faulthttp"
 )
 
@@ -73,7 +73,7 @@ func (s *s3Server) endFaults(ctx context.Context) error {
 
 // openStore opens a store of the server, without the proxy.
 func (s *s3Server) openStore(ctx context.Context, url string) (checkpoints.Store, error) {
-	return backends.Opener{Getenv: s.minio.Getenv}.OpenStore(ctx, url)
+	return open.Opener{Getenv: s.minio.Getenv}.OpenStore(ctx, url)
 }
 
 // proxyFaults gives each kind of fault of the S3 server that the proxy injects its name there.
@@ -83,7 +83,7 @@ var proxyFaults = map[string]faulthttp.Kind{
 }
 
 // injectServerFault injects a fault into the S3 server of the run.
-func (i *injector) injectServerFault(c *cluster.Cluster, n *injection) error {
+func (i *injector) injectServerFault(c *local.Cluster, n *injection) error {
 	if n.kind != "kill" {
 		n.request = i.server.proxy.Inject(proxyFaults[n.kind], n.placeSeed())
 		if n.duration > 0 {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/job"
@@ -85,7 +85,7 @@ how:
 		return nil, err
 	}
 	dir := filepath.Join(c.dir, "undisturbed-"+name)
-	report, err := cluster.Run(ctx, c.opener, cluster.Options{Job: s.job, Dir: dir, Coordinators: 1, Workers: 1}, nil)
+	report, err := local.Run(ctx, c.opener, local.Options{Job: s.job, Dir: dir, Coordinators: 1, Workers: 1}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("undisturbed run: %w", err)
 	}

@@ -13,16 +13,16 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/evaluation"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/examples"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/lab/chaos"
-	"github.com/ringleader-dev/ringleader/runs"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
 // Options are the flags of `ringleader demo`, and what the demo takes from the command.
@@ -42,8 +42,8 @@ type Options struct {
 
 // Report is the result of the demo. `ringleader demo --json` writes it.
 type Report struct {
-	Faulted     *cluster.Report    `json:"faulted"`
-	Undisturbed *cluster.Report    `json:"undisturbed"`
+	Faulted     *local.Report      `json:"faulted"`
+	Undisturbed *local.Report      `json:"undisturbed"`
 	Evaluation  *evaluation.Report `json:"evaluation"`
 	Equal       bool               `json:"digests_equal"`
 	Seconds     float64            `json:"seconds"`
@@ -61,7 +61,7 @@ const (
 
 // Run trains a job with faults and without, and compares the results. The error says that the
 // digests differ, or that the model is worse than popularity. The report is never nil.
-func Run(ctx context.Context, opener backends.Opener, o Options) (report *Report, err error) {
+func Run(ctx context.Context, opener open.Opener, o Options) (report *Report, err error) {
 	began := time.Now()
 	report = &Report{}
 	if o.Dir, err = claimDir(o.Dir); err != nil {
@@ -85,14 +85,14 @@ func Run(ctx context.Context, opener backends.Opener, o Options) (report *Report
 	if err != nil {
 		return report, err
 	}
-	if report.Evaluation, err = runs.Evaluate(ctx, opener, c, runs.EvaluateOptions{Data: data}, o.Log); err != nil {
+	if report.Evaluation, err = recommend.Evaluate(ctx, opener, c, recommend.EvaluateOptions{Data: data}, o.Log); err != nil {
 		return report, err
 	}
 	if err := o.writeReport(importLog.Bytes(), report.Evaluation); err != nil {
 		return report, err
 	}
 	o.printHeading("training the same job again, without faults, on one worker")
-	report.Undisturbed, err = cluster.Run(ctx, opener, cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "undisturbed"), Coordinators: 1, Workers: 1, LivePage: true}, o.Display())
+	report.Undisturbed, err = local.Run(ctx, opener, local.Options{Job: spec, Dir: filepath.Join(o.Dir, "undisturbed"), Coordinators: 1, Workers: 1, LivePage: true}, o.Display())
 	if err != nil {
 		return report, err
 	}
@@ -105,7 +105,7 @@ func Run(ctx context.Context, opener backends.Opener, o Options) (report *Report
 }
 
 // loadJob writes the example job into the directory, and loads the job with the options' seed.
-func (o *Options) loadJob(ctx context.Context, opener backends.Opener, data string) (job.Spec, error) {
+func (o *Options) loadJob(ctx context.Context, opener open.Opener, data string) (job.Spec, error) {
 	file := filepath.Join(o.Dir, "retail.yaml")
 	if err := atomicfile.WriteFile(file, examples.Retail, 0o644); err != nil {
 		return job.Spec{}, err
@@ -117,7 +117,7 @@ func (o *Options) loadJob(ctx context.Context, opener backends.Opener, data stri
 
 // runWithFaults kills a worker after a third of the steps, starts another worker, and kills the
 // leader after two thirds.
-func (o *Options) runWithFaults(ctx context.Context, opener backends.Opener, spec job.Spec) (*cluster.Report, error) {
+func (o *Options) runWithFaults(ctx context.Context, opener open.Opener, spec job.Spec) (*local.Report, error) {
 	third := int64(spec.LastStep()) / 3
 	o.printHeading("training on %d workers and %d coordinators; a worker dies at step %d, the leader at step %d", workers, coordinators, third, 2*third)
 	faults := []string{
@@ -125,7 +125,7 @@ func (o *Options) runWithFaults(ctx context.Context, opener backends.Opener, spe
 		fmt.Sprintf("join:worker@%d", third+max(third/4, 1)),
 		fmt.Sprintf("kill:leader@%d", 2*third),
 	}
-	run := cluster.Options{
+	run := local.Options{
 		Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: coordinators, Workers: workers, LivePage: true,
 		RingTransport: o.RingTransport,
 	}

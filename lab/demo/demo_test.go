@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/evaluation"
+	"github.com/ringleader-dev/ringleader/cluster/local"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
 // TestClaimDir: a demo empties the directory of an earlier demo, and no other directory.
@@ -47,7 +47,7 @@ func TestCheckResult(t *testing.T) {
 		{"b", .2, .1, "state digests differ"},
 		{"a", .1, .1, "not better than popularity"},
 	} {
-		r := &Report{Faulted: &cluster.Report{StateDigest: "a"}, Undisturbed: &cluster.Report{StateDigest: c.digest}, Equal: c.digest == "a", Evaluation: &evaluation.Report{}}
+		r := &Report{Faulted: &local.Report{StateDigest: "a"}, Undisturbed: &local.Report{StateDigest: c.digest}, Equal: c.digest == "a", Evaluation: &evaluation.Report{}}
 		r.Evaluation.RecallAt10 = c.recall
 		var popular evaluation.Result
 		popular.RecallAt10 = c.popular

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/examples"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/lab/chaos"
@@ -14,15 +14,15 @@ import (
 
 // ProgramReport is the result of `ringleader demo --program`.
 type ProgramReport struct {
-	Faulted     *cluster.Report `json:"faulted"`
-	Undisturbed *cluster.Report `json:"undisturbed"`
-	Equal       bool            `json:"digests_equal"`
-	Error       string          `json:"error,omitempty"`
+	Faulted     *local.Report `json:"faulted"`
+	Undisturbed *local.Report `json:"undisturbed"`
+	Equal       bool          `json:"digests_equal"`
+	Error       string        `json:"error,omitempty"`
 }
 
 // RunProgram trains a PyTorch program on two workers, one of which is killed, and on one worker.
 // The error says that the digests differ. The report is never nil.
-func RunProgram(ctx context.Context, opener backends.Opener, o Options) (report *ProgramReport, err error) {
+func RunProgram(ctx context.Context, opener open.Opener, o Options) (report *ProgramReport, err error) {
 	report = &ProgramReport{}
 	if o.Dir, err = claimDir(o.Dir); err != nil {
 		return report, err
@@ -43,13 +43,13 @@ func RunProgram(ctx context.Context, opener backends.Opener, o Options) (report 
 	}
 	half := int64(spec.LastStep()) / 2
 	o.printHeading("training on 2 workers; one will be killed at step %d", half)
-	run := cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: 1, Workers: 2, Notes: m.Notes(), RingTransport: o.RingTransport}
+	run := local.Options{Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: 1, Workers: 2, Notes: m.Notes(), RingTransport: o.RingTransport}
 	if report.Faulted, err = chaos.RunFaults(ctx, opener, run, []string{fmt.Sprintf("kill:worker:1@%d", half)}, o.Display()); err != nil {
 		return report, err
 	}
 	o.printHeading("training the same job again, without faults, on one worker")
-	run = cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "undisturbed"), Coordinators: 1, Workers: 1}
-	if report.Undisturbed, err = cluster.Run(ctx, opener, run, o.Display()); err != nil {
+	run = local.Options{Job: spec, Dir: filepath.Join(o.Dir, "undisturbed"), Coordinators: 1, Workers: 1}
+	if report.Undisturbed, err = local.Run(ctx, opener, run, o.Display()); err != nil {
 		return report, err
 	}
 	with, without := report.Faulted.StateDigest, report.Undisturbed.StateDigest

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/evaluation"
+	"github.com/ringleader-dev/ringleader/cluster/local"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
 func TestSummary(t *testing.T) {
@@ -23,9 +23,9 @@ func TestSummary(t *testing.T) {
 	}}
 	e.RecallAt10, e.Users = .12, 505
 	seconds := .25
-	run := &cluster.Report{Steps: 160, StateDigest: "faf9281784fc9876"}
+	run := &local.Report{Steps: 160, StateDigest: "faf9281784fc9876"}
 	for _, fault := range []string{"kill:worker:1@53", "join:worker@66", "kill:leader@106"} {
-		run.Faults = append(run.Faults, &cluster.FaultCost{Fault: fault, RecoverySeconds: &seconds})
+		run.Faults = append(run.Faults, &local.FaultCost{Fault: fault, RecoverySeconds: &seconds})
 	}
 	t.Chdir(t.TempDir())
 	dir, err := claimDir("demo-run")

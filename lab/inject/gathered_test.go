@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // ableSource has a keeper and lanes with all optional interfaces of package training.

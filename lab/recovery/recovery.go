@@ -11,7 +11,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
@@ -92,7 +92,7 @@ func (p Parts) String() string {
 }
 
 // Measure measures the faults that o selects, each on a separate cluster.
-func Measure(ctx context.Context, opener backends.Opener, o Options, show *progress.Display) (reports []*Report, err error) {
+func Measure(ctx context.Context, opener open.Opener, o Options, show *progress.Display) (reports []*Report, err error) {
 	temp, err := scratch.CreateTemp("ringleader-bench-")
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func Measure(ctx context.Context, opener backends.Opener, o Options, show *progr
 
 // makeJob writes a data set and returns a job that trains on it. The model has four layers of width
 // 256, so that a fault can hit the middle of a step.
-func makeJob(ctx context.Context, opener backends.Opener, o Options, dir string) (spec job.Spec, parameters int, err error) {
+func makeJob(ctx context.Context, opener open.Opener, o Options, dir string) (spec job.Spec, parameters int, err error) {
 	data := filepath.Join(dir, "data")
 	if _, err := synth.Write(data, synth.Options{Users: 480, Items: 5000, Actions: 100, Topics: 16, Dim: 64, Holdout: -1, Seed: 1}); err != nil {
 		return spec, 0, err
@@ -134,7 +134,7 @@ what:
   negatives: {in_batch: 0, random: 256}
   model: {preset: small, layers: 4, width: 256, heads: 8, dim: 256, window: 16}
 how: {store: %q, workers: {min: 1, max: %d}}
-`, data, filepath.Join(dir, backends.RunStore), o.Workers)
+`, data, filepath.Join(dir, open.RunStore), o.Workers)
 	if spec, err = job.Parse([]byte(text), dir, o.Set...); err != nil {
 		return spec, 0, exitcode.With(exitcode.Usage, err)
 	}

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 )
 
 func TestCheckOptions(t *testing.T) {
@@ -40,13 +40,13 @@ func TestDivideTime(t *testing.T) {
 		"drain": {5 * time.Second, Parts{Detection: .5, Decision: 1, Transfer: 2, Redone: 3}},
 	} {
 		w := regroupWatch{bench: &bench{fault: fault}, before: 4, faultAt: at(0), lastStep: at(-1), longest: 5 * time.Second}
-		for _, m := range []cluster.Message{
-			{At: at(.5), Event: cluster.Event{Name: "step", Generation: 4}},
-			{At: at(.75), Event: cluster.Event{Name: "left"}},
-			{At: at(1), Event: cluster.Event{Name: "left"}}, // the last member counts
-			{At: at(2), Event: cluster.Event{Name: "assigned"}},
-			{At: at(4), Event: cluster.Event{Name: "joined"}},
-			{At: at(6), Event: cluster.Event{Name: "step", Generation: 5}},
+		for _, m := range []local.Message{
+			{At: at(.5), Event: local.Event{Name: "step", Generation: 4}},
+			{At: at(.75), Event: local.Event{Name: "left"}},
+			{At: at(1), Event: local.Event{Name: "left"}}, // the last member counts
+			{At: at(2), Event: local.Event{Name: "assigned"}},
+			{At: at(4), Event: local.Event{Name: "joined"}},
+			{At: at(6), Event: local.Event{Name: "step", Generation: 5}},
 		} {
 			w.recordTime(m)
 		}
@@ -58,7 +58,7 @@ func TestDivideTime(t *testing.T) {
 
 func TestTrialOutlastsTheWaitForAHolder(t *testing.T) {
 	for wait, set := range map[time.Duration][]string{time.Minute: nil, 5 * time.Minute: {"how.deadlines.holder=5m"}} {
-		spec, _, err := makeJob(t.Context(), backends.Opener{}, Options{Workers: 2, Set: set}, t.TempDir())
+		spec, _, err := makeJob(t.Context(), open.Opener{}, Options{Workers: 2, Set: set}, t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,14 +70,14 @@ func TestTrialOutlastsTheWaitForAHolder(t *testing.T) {
 
 func TestProgressFollowsAReturnToACheckpoint(t *testing.T) {
 	var b bench
-	for _, event := range []cluster.Event{
+	for _, event := range []local.Event{
 		{Name: "step", Generation: 1, Step: 40},
 		{Name: "step", Generation: 2, Step: 1},
 		{Name: "step", Generation: 2, Step: 2},
 		{Name: "step", Generation: 2, Step: 1},  // of a slower member
 		{Name: "step", Generation: 1, Step: 41}, // of a member that had hung
 	} {
-		b.recordProgress(cluster.Message{Event: event})
+		b.recordProgress(local.Message{Event: event})
 	}
 	if b.completed != 2 {
 		t.Errorf("the job is at step %d, want 2", b.completed)

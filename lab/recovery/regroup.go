@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 )
 
 // regroupWatch times the change from one generation to the next.
@@ -15,8 +15,8 @@ type regroupWatch struct {
 	before   ringleader.Generation
 	lastStep time.Time // of the generation before
 	faultAt  time.Time
-	stalled  *cluster.Process // target that hangs or is disconnected; its messages do not count
-	leaving  int              // members that the next generation lacks; the leader chooses them
+	stalled  *local.Process // target that hangs or is disconnected; its messages do not count
+	leaving  int            // members that the next generation lacks; the leader chooses them
 
 	longest                time.Duration // time between two steps
 	left, assigned, joined time.Time     // of the last member
@@ -24,7 +24,7 @@ type regroupWatch struct {
 
 // waitForSteps returns when all members that stay have completed a step of a new generation.
 func (w *regroupWatch) waitForSteps(ctx context.Context) error {
-	missing := map[*cluster.Process]bool{} // members without a step of a new generation
+	missing := map[*local.Process]bool{} // members without a step of a new generation
 	for _, p := range w.gang {
 		if p != w.stalled {
 			missing[p] = true
@@ -65,7 +65,7 @@ func (b *bench) regroupLimit() time.Duration {
 	return time.Duration(b.spec.How.Deadlines.Holder) + trialLimit
 }
 
-func (w *regroupWatch) recordTime(m cluster.Message) {
+func (w *regroupWatch) recordTime(m local.Message) {
 	switch {
 	case m.Name == "left":
 		w.left = m.At

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
@@ -30,10 +30,10 @@ const (
 type bench struct {
 	fault   string
 	spec    job.Spec
-	cluster *cluster.Cluster
+	cluster *local.Cluster
 	random  *rand.Rand
 
-	gang        []*cluster.Process // the workers that should be members
+	gang        []*local.Process // the workers that should be members
 	generation  ringleader.Generation
 	completed   ringleader.Step // highest step that a member has completed in completedIn
 	completedIn ringleader.Generation
@@ -54,7 +54,7 @@ func measureFault(ctx context.Context, o Options, fault string, spec job.Spec, d
 	if fault == "join" {
 		spec.How.Workers.Max = o.Workers + 1
 	}
-	c, err := cluster.New(cluster.Config{Dir: filepath.Join(dir, "cluster"), Logs: filepath.Join(dir, "logs"),
+	c, err := local.New(local.Config{Dir: filepath.Join(dir, "cluster"), Logs: filepath.Join(dir, "logs"),
 		Device: spec.How.Device, ISA: spec.What.ISA, Lab: fault == "partition"})
 	if err != nil {
 		return nil, err
@@ -103,13 +103,13 @@ func (b *bench) addWorker() error {
 }
 
 // removeWorker removes a worker from the members that are waited for.
-func (b *bench) removeWorker(w *cluster.Process) {
-	b.gang = slices.DeleteFunc(b.gang, func(p *cluster.Process) bool { return p == w })
+func (b *bench) removeWorker(w *local.Process) {
+	b.gang = slices.DeleteFunc(b.gang, func(p *local.Process) bool { return p == w })
 }
 
 // nextMessage waits for the next message of a process, and records generations and steps. ok is
 // false if the deadline came first.
-func (b *bench) nextMessage(ctx context.Context, deadline <-chan time.Time) (m cluster.Message, ok bool, err error) {
+func (b *bench) nextMessage(ctx context.Context, deadline <-chan time.Time) (m local.Message, ok bool, err error) {
 	select {
 	case m = <-b.cluster.Messages():
 	case <-deadline:
@@ -125,7 +125,7 @@ func (b *bench) nextMessage(ctx context.Context, deadline <-chan time.Time) (m c
 }
 
 // recordProgress follows the newest generation, also if it has gone back to a checkpoint.
-func (b *bench) recordProgress(m cluster.Message) {
+func (b *bench) recordProgress(m local.Message) {
 	isNewer := m.Generation > b.completedIn || m.Generation == b.completedIn && m.Step > b.completed
 	switch {
 	case m.Name == "joined":
@@ -198,7 +198,7 @@ func (b *bench) runTrial(ctx context.Context) error {
 }
 
 // injectFault injects the fault, and returns the function that ends it.
-func (b *bench) injectFault(ctx context.Context, target *cluster.Process) (restore func() error, err error) {
+func (b *bench) injectFault(ctx context.Context, target *local.Process) (restore func() error, err error) {
 	switch b.fault {
 	case "kill":
 		b.removeWorker(target)

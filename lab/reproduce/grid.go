@@ -11,19 +11,19 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/evaluation"
-	"github.com/ringleader-dev/ringleader/evaluation/reproduction"
 	"github.com/ringleader-dev/ringleader/examples"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/lab/reproduce/paper"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
 // grid has the jobs of all arms and seeds.
 type grid struct {
 	o       Options
 	meta    dataset.Meta
-	tables  []reproduction.Table
+	tables  []paper.Table
 	seeds   []uint64
 	base    job.Spec
 	jobFile string // of the base job
@@ -101,8 +101,8 @@ func (g *grid) loadBaseJob(ctx context.Context) (err error) {
 }
 
 func (g *grid) selectTables() (err error) {
-	has := reproduction.Columns{Surface: len(g.meta.Surfaces) > 0, Duration: g.meta.Durations}
-	if g.tables, err = reproduction.Tables(g.o.Table, &g.base.What, has); err != nil || len(g.o.Arms) == 0 {
+	has := paper.Columns{Surface: len(g.meta.Surfaces) > 0, Duration: g.meta.Durations}
+	if g.tables, err = paper.Tables(g.o.Table, &g.base.What, has); err != nil || len(g.o.Arms) == 0 {
 		return err
 	}
 	if len(g.tables) > 1 {

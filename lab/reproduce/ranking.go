@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/evaluation/ranking"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/runs"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 )
 
 // RankingTable is the name of the table that RunRanking makes. It is the offline analogue of the
@@ -165,7 +165,7 @@ func (o *Options) addLongTermVectors(ctx context.Context, folder string, log io.
 		return err
 	}
 	fmt.Fprintf(log, "%s: trained %d steps in %.0f s\n", longTerm, g.base.LastStep(), time.Since(began).Seconds())
-	_, err = runs.AddUserVectors(ctx, o.Opener, dir, g.o.Data, folder, longTerm, log)
+	_, err = recommend.AddUserVectors(ctx, o.Opener, dir, g.o.Data, folder, longTerm, log)
 	return err
 }
 

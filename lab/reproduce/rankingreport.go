@@ -8,8 +8,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/evaluation/ranking"
-	"github.com/ringleader-dev/ringleader/evaluation/reproduction"
+	"github.com/ringleader-dev/ringleader/lab/reproduce/paper"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 )
 
 // RankingReport compares rankers, and says which results of the paper were found again.
@@ -24,11 +24,11 @@ type RankingReport struct {
 // RankingClaim is a row of table 2 of the paper: an arm is better than PinnerSage. The verdict is
 // on HIT@3 of the first label.
 type RankingClaim struct {
-	Arm      string               `json:"arm"`
-	Paper    string               `json:"paper"` // results of the online experiment
-	Lift     float64              `json:"lift"`
-	Interval [2]float64           `json:"lift_95"`
-	Verdict  reproduction.Verdict `json:"verdict"`
+	Arm      string        `json:"arm"`
+	Paper    string        `json:"paper"` // results of the online experiment
+	Lift     float64       `json:"lift"`
+	Interval [2]float64    `json:"lift_95"`
+	Verdict  paper.Verdict `json:"verdict"`
 }
 
 // judgeClaims compares the arms with the paper's results. The first figure is that of the control.
@@ -42,9 +42,9 @@ func judgeClaims(arms []rankingArm, figures []ranking.Figure) (claims []RankingC
 			seeds = append(seeds, hits-figures[0].SeedHits[s])
 		}
 		claims = append(claims,
-			RankingClaim{a.name, a.paper, f.Lift, f.LiftInterval, reproduction.DecideVerdict(f.LiftInterval, seeds)})
+			RankingClaim{a.name, a.paper, f.Lift, f.LiftInterval, paper.DecideVerdict(f.LiftInterval, seeds)})
 	}
-	order := []reproduction.Verdict{reproduction.Failed, reproduction.CantTell, reproduction.Held}
+	order := []paper.Verdict{paper.Failed, paper.CantTell, paper.Held}
 	slices.SortStableFunc(claims, func(a, b RankingClaim) int {
 		return cmp.Compare(slices.Index(order, a.Verdict), slices.Index(order, b.Verdict))
 	})

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 )
 
 // TestRankingClaims: the report begins with the paper's results that did not hold.

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/evaluation"
-	"github.com/ringleader-dev/ringleader/evaluation/reproduction"
+	"github.com/ringleader-dev/ringleader/lab/reproduce/paper"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
 // makeReport compares the arms of each table. All runs are finished.
-func (g *grid) makeReport(baselines map[string]evaluation.Result) (*reproduction.Report, error) {
+func (g *grid) makeReport(baselines map[string]evaluation.Result) (*paper.Report, error) {
 	first := g.runs[0].result.Evaluation
-	r := &reproduction.Report{
+	r := &paper.Report{
 		Data: g.meta.Name, Digest: g.meta.Digest, Items: g.meta.Items, Users: first.Users, NewUsers: first.NewOnly.Users, Seeds: g.seeds,
 		Window:  fmt.Sprintf("in the %g days after %s", g.meta.EvalDays, time.UnixMilli(g.meta.CutMS).UTC().Format(time.DateTime)),
 		Budget:  g.describeBudget(),
@@ -22,16 +22,16 @@ func (g *grid) makeReport(baselines map[string]evaluation.Result) (*reproduction
 	}
 	for _, name := range slices.Sorted(maps.Keys(baselines)) {
 		b := baselines[name]
-		r.Baseline = append(r.Baseline, reproduction.Baseline{Name: name, All: b.RecallAt10, AllRange: b.Interval, New: b.NewOnly.RecallAt10, NewRange: b.NewOnly.Interval})
+		r.Baseline = append(r.Baseline, paper.Baseline{Name: name, All: b.RecallAt10, AllRange: b.Interval, New: b.NewOnly.RecallAt10, NewRange: b.NewOnly.Interval})
 	}
 	for _, t := range g.tables {
-		runs := map[string][]reproduction.Run{}
+		runs := map[string][]paper.Run{}
 		for _, a := range t.Arms {
 			for _, run := range g.runsOf[t.Name][a.Name] {
 				runs[a.Name] = append(runs[a.Name], run.scoresAt(evaluation.Staleness(a.Staleness)))
 			}
 		}
-		o, err := reproduction.Judge(t, runs)
+		o, err := paper.Judge(t, runs)
 		if err != nil {
 			return nil, fmt.Errorf("table %s: %w", t.Name, err)
 		}
@@ -41,16 +41,16 @@ func (g *grid) makeReport(baselines map[string]evaluation.Result) (*reproduction
 }
 
 // scoresAt returns the scores of a run with embeddings of some staleness.
-func (r *run) scoresAt(s evaluation.Staleness) reproduction.Run {
+func (r *run) scoresAt(s evaluation.Staleness) paper.Run {
 	if s == "" {
 		s = evaluation.Once
 	}
 	e := r.result.Evaluation
 	users := e.PerUser[s]
-	return reproduction.Run{
+	return paper.Run{
 		Seed: r.seed,
-		All:  reproduction.Sample{Recalls: users.All, Coverage: e.Coverage},
-		New:  reproduction.Sample{Recalls: users.New, Coverage: e.NewOnly.Coverage},
+		All:  paper.Sample{Recalls: users.All, Coverage: e.Coverage},
+		New:  paper.Sample{Recalls: users.New, Coverage: e.NewOnly.Coverage},
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/device/cpu"
-	"github.com/ringleader-dev/ringleader/evaluation/reproduction"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/lab/reproduce/paper"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
 
 // Options are the flags of ringleader reproduce.
@@ -38,7 +38,7 @@ type Options struct {
 	// for each impression and label.
 	Scores []string
 
-	Opener backends.Opener
+	Opener open.Opener
 }
 
 // DefaultCoverageUsers is the limit that ringleader evaluate uses.
@@ -83,7 +83,7 @@ func (o *Options) checkOptions() error {
 
 // Run trains and evaluates all arms of the tables, and returns the comparison. Progress is written
 // to log. Finished runs in o.Dir are used again, and interrupted ones continue.
-func Run(ctx context.Context, o Options, log io.Writer) (_ *reproduction.Report, err error) {
+func Run(ctx context.Context, o Options, log io.Writer) (_ *paper.Report, err error) {
 	g, err := o.planGrid(ctx)
 	if err != nil {
 		return nil, err

@@ -10,11 +10,11 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/examples"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/recommender/model"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -36,7 +36,7 @@ func testOptions(t *testing.T, table string) Options {
 	file := filepath.Join(dir, "job.yaml")
 	noError(t, os.WriteFile(file, []byte("name: grid\nwhat: {data: elsewhere, seed: 7, epochs: 2, model: {preset: tiny, width: 32}}\nhow: {stop_at: 3}\n"), 0o644))
 	return Options{Table: table, JobFile: file, Data: data, Dir: filepath.Join(dir, "grid"), Seeds: 2, Steps: 5, Workers: 1, Parallel: 1, CoverageUsers: DefaultCoverageUsers,
-		Opener: backends.Opener{Getenv: func(string) string { return "" }}}
+		Opener: open.Opener{Getenv: func(string) string { return "" }}}
 }
 
 // TestGrid checks that arms with the same job share a run, and that all runs have the same budget.
@@ -146,9 +146,9 @@ func TestTrainJobKeepsUnreadableRun(t *testing.T) {
 	o := testOptions(t, "objectives")
 	g, err := o.planGrid(t.Context())
 	noError(t, err)
-	unreadable := filepath.Join(t.TempDir(), "run", backends.RunJob)
+	unreadable := filepath.Join(t.TempDir(), "run", open.RunJob)
 	noError(t, os.MkdirAll(unreadable, 0o755)) // a folder in place of a file
-	if _, _, err := trainJob(t.Context(), o.Opener, g.base, filepath.Dir(unreadable), 1); err == nil || !strings.Contains(err.Error(), backends.RunJob) {
+	if _, _, err := trainJob(t.Context(), o.Opener, g.base, filepath.Dir(unreadable), 1); err == nil || !strings.Contains(err.Error(), open.RunJob) {
 		t.Errorf("%v, want the error of the file", err)
 	}
 	if _, err := os.Stat(unreadable); err != nil {

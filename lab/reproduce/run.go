@@ -16,15 +16,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // run is one training.
@@ -169,9 +169,9 @@ func (g *grid) runDir(r *run) (string, error) {
 // trainJob trains a job to its end in dir, from the newest checkpoint there. It returns the first
 // step and the last state.
 func trainJob(
-	ctx context.Context, opener backends.Opener, spec job.Spec, dir string, workers int,
+	ctx context.Context, opener open.Opener, spec job.Spec, dir string, workers int,
 ) (from ringleader.Step, _ *checkpoints.State, _ error) {
-	o := cluster.Options{Job: spec, Dir: dir, Coordinators: 1, Workers: min(workers, spec.What.Shards)}
+	o := local.Options{Job: spec, Dir: dir, Coordinators: 1, Workers: min(workers, spec.What.Shards)}
 	c, err := opener.LoadCheckpoint(ctx, dir, io.Discard)
 	switch {
 	case err == nil && c.Manifest.Job == spec.What.Digest():
@@ -187,7 +187,7 @@ func trainJob(
 	default:
 		return 0, nil, err
 	}
-	if _, err := cluster.Run(ctx, opener, o, nil); err != nil {
+	if _, err := local.Run(ctx, opener, o, nil); err != nil {
 		return from, nil, err
 	}
 	if c, err = opener.LoadCheckpoint(ctx, dir, io.Discard); err != nil {

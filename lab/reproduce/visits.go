@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
-	"github.com/ringleader-dev/ringleader/evaluation/ranking"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 )
 
 // VisitsTable is the name of the table that RunVisits makes. It measures the effect of the time

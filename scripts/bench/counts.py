@@ -15,7 +15,7 @@ from typing import Any
 import page
 
 ROOT = Path(__file__).resolve().parents[2]
-BUILT = ROOT / "device/cuda/kernels/built"
+BUILT = ROOT / "worker/device/cuda/kernels/built"
 ATTENTION = "flash_forward", "flash_backward_q", "flash_backward_kv"
 
 

@@ -1,6 +1,6 @@
 """A ranker's training step in PyTorch, on one thread, for ranker.py.
 
-The network is that of model/rankernetwork.go with the default sizes and the transformer. The peer
+The network is that of recommender/model/rankernetwork.go with the default sizes and the transformer. The peer
 has these advantages:
 
 * Its batches are in memory, with match counts and ramps already computed. No sequence has padding.
@@ -20,7 +20,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional
 
-# The sizes of model/ranker.go and model/rankerfeatures.go, and the defaults of a job.
+# The sizes of recommender/model/ranker.go and recommender/model/rankerfeatures.go, and the defaults of a job.
 PAIR, INTEREST, SURFACE, ACTION, CATEGORY = 32, 8, 4, 16, 8
 WIDTH, HEADS, LAYERS, CROSS, HIDDEN = 32, 2, 2, 2, 128
 PERIODS, MATCH_COUNTS = 8, 36

@@ -64,7 +64,7 @@ def build_tower(g: Graph) -> str:
 
 
 def build_ranker(g: Graph, has_features: bool) -> str:
-    """Returns the logits of the network of model/rankernetwork.go."""
+    """Returns the logits of the network of recommender/model/rankernetwork.go."""
     vector = g.run("Gather", "vectors", "item")
     v = g.linear(vector, "item")
     u = g.run("Expand", g.linear("user", "user"), g.run("Shape", v))

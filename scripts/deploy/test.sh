@@ -331,7 +331,7 @@ test_upgrade() {
   rm -rf "$site"
   python3 -m pip install --quiet --no-deps --target "$site" bin/ringleader-*.whl
   RINGLEADER_RELEASED=$released RINGLEADER_TORCH=$torch RINGLEADER_WHEEL=$site/ringleader/bin/ringleader \
-    go test -vet=off -count=1 -timeout 30m -v -run TestWheelUpgrade ./e2e/releases
+    go test -vet=off -count=1 -timeout 30m -v -run TestWheelUpgrade ./lab/e2e/releases
 }
 
 # in_root ROOT COMMAND: runs a shell command in a file system of its own, with /proc and /dev.

@@ -13,7 +13,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 toolkit=$(scripts/cuda-toolkit.sh)
-inputs=$(cat device/cuda/{include,loader}/* scripts/{cuda-loader.sh,toolchain/toolchain-gcc} "$toolkit/include/cuda.h" | sha256sum | cut -c1-8)
+inputs=$(cat worker/device/cuda/{include,loader}/* scripts/{cuda-loader.sh,toolchain/toolchain-gcc} "$toolkit/include/cuda.h" | sha256sum | cut -c1-8)
 api=$toolchain/api-$inputs
 CC=$toolchain/gcc scripts/cuda-loader.sh "$toolkit" "$api"
 

@@ -7,7 +7,7 @@ import (
 	"sort"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // recorder takes the result or the error of a shard, and returns an error that ends the pass.

@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"github.com/ringleader-dev/ringleader/exact"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // Numbers of the sums that carry no gradient. Numbers from FirstFreeBucket on are free for sums of

@@ -10,8 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
-	"github.com/ringleader-dev/ringleader/internal/tensorname"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // fork needs no more than load: a built-in optimizer keeps no settings in its state.
@@ -28,13 +27,13 @@ func (s *deviceState) matchFork(ctx context.Context, f training.Fork) (_ *checkp
 	if s.model.Frozen != nil {
 		constants = s.model.Frozen.Constants
 	}
-	names := tensorname.Model{}
+	names := training.TensorNames{}
 	for _, t := range s.namedTensors(nil) {
 		names.Add(t.Name)
 	}
 	var changed, thawed []string
 	for _, c := range constants {
-		if slices.ContainsFunc(old.Params, func(t checkpoints.Tensor) bool { return tensorname.Equal(t.Name, c.Name) }) {
+		if slices.ContainsFunc(old.Params, func(t checkpoints.Tensor) bool { return training.IsSameTensor(t.Name, c.Name) }) {
 			return nil, nil, refuseFork("the source has trained %q, which model returns frozen, and a built-in optimizer "+
 				"keeps no value of a frozen tensor; want lr: 0 for it in what.optimizer.groups", c.Name)
 		}
@@ -105,7 +104,7 @@ func addRows(old, table checkpoints.Tensor, withValues bool) checkpoints.Tensor 
 
 func findConstant(f *checkpoints.Frozen, name string) (checkpoints.Constant, bool) {
 	if f != nil {
-		if i := slices.IndexFunc(f.Constants, func(c checkpoints.Constant) bool { return tensorname.Equal(c.Name, name) }); i >= 0 {
+		if i := slices.IndexFunc(f.Constants, func(c checkpoints.Constant) bool { return training.IsSameTensor(c.Name, name) }); i >= 0 {
 			return f.Constants[i], true
 		}
 	}

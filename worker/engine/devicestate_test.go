@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/device/cpu"
-	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
 
 func openWithOptimizer(t *testing.T, name string) *Engine {

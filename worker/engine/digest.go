@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/exact"
 )
 
 // memoryCheck says how a digest compares the state that it reads with the state that was written.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // ChangedError says that the state in memory is not the state that this engine wrote.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // TestAdviseOnMemory: an out-of-memory error names the settings to lower; other errors stay as they

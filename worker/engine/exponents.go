@@ -6,8 +6,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // exponents are the exponents by which blocks of the gradient are converted to narrow words, for

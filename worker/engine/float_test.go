@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // TestFloatSumsDependOnMembers shows that TestSameBits can fail: if gradients are summed as floats,

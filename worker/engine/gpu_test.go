@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/device/cuda"
+	"github.com/ringleader-dev/ringleader/worker/device/cuda"
 )
 
 func openGPUGang(t *testing.T, reduction string, size int) (gang []*member) {

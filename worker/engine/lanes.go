@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // chunkSize returns how many elements of a sum are converted or copied at a time: what fits into a

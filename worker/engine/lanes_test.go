@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
 
 // TestLanesFollowShards: a member has memory only for the lanes that its shards need, and lanes

@@ -4,10 +4,10 @@ import (
 	"math"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 var threeTensors = []training.Tensor{{Name: "a", Shape: []int{2}}, {Name: "b", Shape: []int{2, 2}, Offset: 2}, {Name: "c", Shape: []int{1}, Offset: 6}}

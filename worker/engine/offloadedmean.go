@@ -5,9 +5,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/exact"
-	"github.com/ringleader-dev/ringleader/internal/offload"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training/offload"
 )
 
 // offloadedMean is one pass in which a program's GPU fetches the summed words, and computes their

@@ -5,10 +5,10 @@ import (
 	"os"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/internal/offload"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training"
+	"github.com/ringleader-dev/ringleader/worker/training/offload"
 )
 
 // offloadedState is the part of a deviceState whose updates a program's GPU computes. The vectors

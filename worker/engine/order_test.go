@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/exact"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // TestCompletion compares with a flag for each element, for ranges in any order.

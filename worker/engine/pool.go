@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // lanePool has the lanes that an engine has opened on its device, and shares work on whole vectors

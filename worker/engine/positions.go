@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // The examples of a stream do not follow from the step. So each shard reports where it goes on, all

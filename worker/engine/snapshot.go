@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // BeginSnapshot is Snapshot for a caller that goes on training. A GPU with spare memory copies the

@@ -15,9 +15,9 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
-	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // TestSameBits: state and second passes do not depend on the number of members and lanes, the

@@ -13,8 +13,8 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/best"
-	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/retention"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // A validation changes no state. Its result enters the state with the update that follows, so each
@@ -78,8 +78,8 @@ func (e *Engine) ValidateWith(
 	}
 	if stop := e.what.Stop; e.what.Stops() {
 		v.record.Waited++
-		now, before := best.Scored{Step: int64(v.Step), Score: v.Score}, best.Scored{Step: int64(v.record.Step), Score: v.record.Score}
-		if v.IsBest = v.record.Step == 0 || best.Compare(now, before) < 0; v.IsBest {
+		now, before := retention.Scored{Step: int64(v.Step), Score: v.Score}, retention.Scored{Step: int64(v.record.Step), Score: v.record.Score}
+		if v.IsBest = v.record.Step == 0 || retention.CompareScores(now, before) < 0; v.IsBest {
 			v.record = checkpoints.Record{Step: v.Step, Score: v.Score}
 		}
 		if v.record.Waited >= stop.Patience {

@@ -29,4 +29,4 @@ runs:
       id: cache
       with:
         path: /var/cache/ringleader-ci
-        key: tools-${{ hashFiles('go.sum', 'tools/go.sum', 'scripts/*.txt', 'scripts/*.sh', 'scripts/toolchain/*') }}
+        key: tools-${{ hashFiles('go.sum', 'scripts/tools/go.sum', 'scripts/*.txt', 'scripts/*.sh', 'scripts/toolchain/*') }}

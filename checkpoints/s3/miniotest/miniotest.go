@@ -4,7 +4,7 @@ package miniotest
 import (
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/minio"
+	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
 )
 
 // Server is a running MinIO server. Its methods end the test on errors.

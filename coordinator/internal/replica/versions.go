@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/internal/release"
+	"github.com/ringleader-dev/ringleader/coordinator/release"
 )
 
 // A coordinator from before release.Oldest would ignore entries that leaders now propose without

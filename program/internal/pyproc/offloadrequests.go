@@ -1,7 +1,7 @@
 package pyproc
 
-// These requests make a GPU do the work that follows an all-reduce: see internal/offload. The first
-// file of each is the lane's gradient.
+// These requests make a GPU do the work that follows an all-reduce: see worker/training/offload.
+// The first file of each is the lane's gradient.
 
 // UploadRequest starts to copy the summed buckets to the GPU. Its further files are the board, and
 // the files that the board names. The board consists of int64: the number of the pass, and then for

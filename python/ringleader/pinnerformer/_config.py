@@ -1,4 +1,4 @@
-"""Reads config.json of an export: see runs/exportpinnerformer.go."""
+"""Reads config.json of an export: see app/recommend/exportpinnerformer.go."""
 
 import json
 from pathlib import Path

@@ -1,0 +1,123 @@
+package open
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/worker/training"
+)
+
+// chooseStart completes what.start, and returns notes for the user. A job that resumes has weights
+// of its own, so it takes what.start from that run, and needs the source no more.
+func (o Opener) chooseStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
+	var earlier job.What
+	if o.Resumed != "" {
+		if earlier, err = o.readEarlierJob(ctx, o.Resumed); err != nil {
+			return nil, err
+		}
+	}
+	from, taken := w.Start.From, *w
+	taken.Start = earlier.Start
+	canTake := earlier.Start.State != "" && (w.Start.State == "" || w.Start.State == earlier.Start.State)
+	namesNoOther := from == "" || place.Of(earlier.Start.From).Within(place.Of(from))
+	if canTake && namesNoOther && !o.Forks && taken.Digest() == earlier.Digest() {
+		*w = taken
+		return nil, nil
+	}
+	if from == "" {
+		return nil, nil
+	}
+	if notes, err = o.pinStart(ctx, w, m); canTake && isGone(err) {
+		*w = taken
+		return []string{fmt.Sprintf("what.start.from %s is gone; the job goes on with the weights of the run that it resumes, which began with %s",
+			from, earlier.Start.From)}, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("what.start.from %s: %w", from, err)
+	}
+	return notes, nil
+}
+
+func isGone(err error) bool {
+	return errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, os.ErrNotExist)
+}
+
+// pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
+// data, and stores its place and state digest in the job. It returns notes for the user.
+func (o Opener) pinStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
+	var skipped strings.Builder
+	c, err := o.readCheckpoint(ctx, runstore.Request{Name: runstore.FollowLink(w.Start.From), Warn: &skipped}, true)
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(skipped.String()) {
+		notes = append(notes, strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(line, "ringleader: warning:"), "note:")))
+	}
+	notes = append(notes, o.noteUnfinished(ctx, c)...)
+	state := c.Manifest.State.String()
+	if w.Start.State != "" && w.Start.State != state {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("state digest %s, what.start.state is %s", state, w.Start.State))
+	}
+	now, err := o.readInputs(ctx, *w)
+	if err != nil {
+		return nil, err
+	}
+	// Without recorded inputs, workers take rows by their numbers: the bits must not depend on
+	// whether the checkpoint's data set still exists.
+	rows := model.RowsByName
+	if !recordsInputs(c) {
+		rows = model.MoreRows
+	}
+	fit, err := o.CheckInputs(ctx, c, *w, now, rows)
+	if errors.Is(err, model.ErrRows) {
+		err = fmt.Errorf("%w; want a data set from `ringleader data add`, "+
+			"because a checkpoint of an earlier version knows them only by their numbers", err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("what.data: %w", err)
+	}
+	notes = append(notes, fit.Notes...)
+	w.Start = job.Start{From: c.URL, State: state}
+	tensors := m.Tensors()
+	if d := DescribeProgram(m); d != nil {
+		var grown []string
+		tensors, grown = d.FitTables(tensors, c.State.Params)
+		notes = append(notes, grown...)
+	}
+	if w.HasOwnOptimizer() {
+		return notes, o.checkOwnStart(ctx, DescribeProgram(m), c, now != nil)
+	}
+	weights, err := model.MatchStart(*w, tensors, fit.Params, nil, now)
+	if err != nil {
+		return nil, exitcode.With(exitcode.Input, err)
+	}
+	return append(notes, weights.Notes...), nil
+}
+
+// noteUnfinished returns a note if a source is the result of a how.stop_at, or a checkpoint of a
+// run that has not completed.
+func (o Opener) noteUnfinished(ctx context.Context, source *Checkpoint) []string {
+	step := source.Manifest.Step
+	origin, _ := o.ReadOrigin(ctx, source.URL)
+	if origin == nil || origin.End != nil && origin.End.Complete {
+		return nil
+	}
+	r, err := o.FindRun(ctx, source.URL, nil)
+	if err != nil {
+		return nil
+	}
+	defer r.Store.Close()
+	if origin.End == nil && (r.named.Run == nil || r.named.Run.IsComplete()) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the source has not finished training: the job starts from its step %d, %s", step, printable.Escape(source.URL))}
+}

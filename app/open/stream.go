@@ -1,0 +1,102 @@
+package open
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// openOrigin returns the checkpoint whose stream a job continues, or nil, and the step at which the
+// job begins. The caller closes the origin's store.
+func (o Opener) openOrigin(ctx context.Context, w *job.What) (*program.Origin, ringleader.Step, error) {
+	if !w.Program.Stream || o.Resumed == "" {
+		return nil, 0, nil
+	}
+	c, err := o.VerifyCheckpoint(ctx, o.Resumed, io.Discard) // FindResume names damaged ones
+	if err != nil {
+		return nil, 0, err
+	}
+	if o.readJob(ctx, c) != nil || !c.Job.What.Program.Stream { // Go programs may store any JSON
+		return nil, c.Manifest.Step, nil
+	}
+	store, dir, err := o.reopenCheckpoint(ctx, c)
+	if err != nil {
+		return nil, 0, err
+	}
+	positions, err := checkpoints.ReadPositions(ctx, store, dir, c.Manifest)
+	if err != nil || positions == nil && o.Forks { // such a fork has nothing to go on from
+		store.Close()
+		return nil, c.Manifest.Step, WithStoreCode(err)
+	}
+	origin := &program.Origin{What: c.Job.What, State: c.Manifest.State, Positions: positions, Store: store, Fork: o.Forks}
+	return origin, c.Manifest.Step, nil
+}
+
+// useRun returns a function like training.Host.UseStore for the run of a checkpoint.
+func (o Opener) useRun(c *Checkpoint) func(context.Context, func(context.Context, checkpoints.Store) error) error {
+	return func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
+		store, _, err := o.reopenCheckpoint(ctx, c)
+		if err != nil {
+			return err
+		}
+		defer store.Close()
+		return do(ctx, store)
+	}
+}
+
+// StoreParts writes the list of a stream's parts to the store of a local run. d, which may be nil,
+// describes the program that PinData has opened for the job. In a cluster a worker writes the list:
+// see job.Pin.File.
+func (o Opener) StoreParts(ctx context.Context, spec job.Spec, d *program.Description) error {
+	file, err := d.PackParts(&spec.What)
+	if err != nil || file.Name == "" {
+		return err
+	}
+	store, err := o.OpenStore(ctx, spec.How.Store)
+	if err == nil {
+		defer store.Close()
+		err = checkpoints.WriteObject(ctx, store, file.Name, []byte(file.Content), false)
+	}
+	if err != nil {
+		return fmt.Errorf("how.store %s: write the list of the stream's parts: %w", spec.How.Store, WithStoreCode(err))
+	}
+	return nil
+}
+
+// ReadPasses returns the lowest and the highest pass of the shards in the checkpoint of a stream,
+// from 1 on, or nil.
+func (o Opener) ReadPasses(ctx context.Context, storeURL, dir string) []int64 {
+	store, err := o.OpenStore(ctx, storeURL)
+	if err != nil {
+		return nil
+	}
+	defer store.Close()
+	m, _, err := checkpoints.ReadManifest(ctx, store, dir)
+	if err != nil {
+		return nil
+	}
+	positions, _ := checkpoints.ReadPositions(ctx, store, dir, m)
+	return ListPasses(positions)
+}
+
+// ListPasses is ReadPasses for positions. It is nil if all shards have ended.
+func ListPasses(positions []checkpoints.Position) []int64 {
+	if lowest, highest, isOpen := checkpoints.FindPasses(positions); isOpen {
+		return []int64{lowest + 1, highest + 1}
+	}
+	return nil
+}
+
+// FormatPasses returns a result of ListPasses as a text for people.
+func FormatPasses(passes []int64) string {
+	text := fmt.Sprintf("%d to %d", passes[0], passes[1])
+	if passes[0] == 1 {
+		text += "; pass 1 has not ended, so examples may be untrained: what.epochs trains all before a job succeeds"
+	}
+	return text
+}

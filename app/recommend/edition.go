@@ -1,0 +1,245 @@
+package recommend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server"
+	"github.com/ringleader-dev/ringleader/worker/device"
+)
+
+// places says what the flags of a server name at one time.
+type places struct {
+	data, digest  string
+	model, ranker string // runs or checkpoints; empty: none
+	listing       string // dataset.Meta.GrowthKey, which the digest does not cover
+	// A data set opens without the files of its entry times, which a copy may bring later.
+	missingFiles string
+}
+
+// edition is a data set of a server, with the sources of its models.
+type edition struct {
+	server.Edition
+	places
+	data          *present
+	model, ranker *modelSource // nil: none
+}
+
+// editions follows the flags of a server to other data sets and runs. One goroutine uses it at a
+// time.
+type editions struct {
+	opener  open.Opener
+	options *ServeOptions
+	device  device.Device
+	warn    io.Writer
+
+	current *edition
+	refused string // the places and file stamps of the last edition that cannot be served
+}
+
+// maxPointer is the size of the largest file that names a place, in bytes.
+const maxPointer = 4096
+
+// followPlace returns the place that a flag names now. A symbolic link stands for its target, and a
+// file for the path or URL that is its text.
+func followPlace(place string) (string, error) {
+	if place == "" || !open.IsLocal(place) {
+		return place, nil
+	}
+	path, err := open.LocalPath(place)
+	if err != nil {
+		return "", err
+	}
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return place, nil // opening it names the cause
+	}
+	if info, err := os.Stat(target); err != nil || !info.Mode().IsRegular() || info.Size() > maxPointer {
+		if target == path {
+			return place, nil
+		}
+		return target, nil
+	}
+	text, err := os.ReadFile(target)
+	named := strings.TrimSpace(string(text))
+	if err != nil || named == "" || strings.Contains(named, "\n") {
+		return "", exitcode.With(exitcode.Input, errors.Join(fmt.Errorf("%s: want a folder, or a file with one path or URL", place), err))
+	}
+	if strings.Contains(named, "://") || filepath.IsAbs(named) {
+		return named, nil
+	}
+	return filepath.Join(filepath.Dir(path), named), nil
+}
+
+func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
+	var errs [3]error
+	p.data, errs[0] = followPlace(e.options.Data)
+	p.model, errs[1] = followPlace(e.options.Checkpoint)
+	p.ranker, errs[2] = followPlace(e.options.Ranker)
+	if err := cmp.Or(errs[:]...); err != nil {
+		return p, err
+	}
+	meta, err := e.opener.ReadDataMeta(ctx, p.data)
+	p.digest = meta.Digest
+	p.listing = meta.GrowthKey()
+	if err != nil || meta.Origin == "" && meta.ListingKey() == "" {
+		return p, err
+	}
+	store, err := e.opener.OpenStore(ctx, p.data)
+	if err != nil {
+		return p, err
+	}
+	defer store.Close()
+	for _, name := range []string{dataset.EnteredName, dataset.ImportedName} {
+		if meta.RecordKey(name) == "" {
+			continue
+		}
+		if _, err := store.Stat(ctx, dataset.GrowthDir+"/"+name); errors.Is(err, checkpoints.ErrNotExist) {
+			p.missingFiles += name
+		}
+	}
+	return p, nil
+}
+
+// openFirst opens the edition with which the server starts.
+func (e *editions) openFirst(ctx context.Context) error {
+	p, err := e.findPlaces(ctx)
+	if err == nil {
+		e.current, err = e.openEdition(ctx, p)
+	}
+	return err
+}
+
+// loadNext implements server.Options.NextEdition. It reads data and models that it has refused
+// again only when their files change.
+func (e *editions) loadNext(ctx context.Context) (*server.Edition, error) {
+	p, err := e.findPlaces(ctx)
+	if err != nil || p == e.current.places {
+		return nil, err
+	}
+	attempt := fmt.Sprint(p) + stampData(ctx, e.opener, p.data)
+	for _, run := range []string{p.model, p.ranker} {
+		if run != "" {
+			attempt += " " + stampRun(ctx, e.opener, run)
+		}
+	}
+	if attempt == e.refused {
+		return nil, nil
+	}
+	refuse := func(err error) {
+		if exitcode.Of(ctx, err) == exitcode.Input && !errors.Is(err, checkpoints.ErrDenied) {
+			e.refused = attempt
+		}
+	}
+	next, err := e.openEdition(ctx, p)
+	if err != nil {
+		refuse(err)
+		return nil, err
+	}
+	next.Done = func(err error) {
+		unused := next
+		if refuse(err); err == nil {
+			unused, e.current = e.current, next
+		}
+		if err := unused.close(); err != nil {
+			fmt.Fprintln(e.warn, "ringleader: close data set:", err)
+		}
+	}
+	return &next.Edition, nil
+}
+
+func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err error) {
+	o, next := e.options, &edition{places: p}
+	var first *open.Checkpoint
+	if p.model != "" {
+		next.model = &modelSource{
+			opener: e.opener.Following(e.warn), flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
+			serving: e.current != nil, embeddings: o.Embeddings, score: o.Score,
+		}
+		if first, err = next.model.readNewest(ctx); err != nil {
+			return nil, next.model.nameFlag(err)
+		}
+	}
+	late := p.ranker == "" && !first.Job.What.HasProgram()
+	if next.data, err = openPresent(ctx, e.opener, p.data, o.AsOf, late); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, next.close())
+		}
+	}()
+	next.Data, next.AsOfMS, next.digest = next.data.Dataset, next.data.asOfMS, next.data.digest
+	if p.ranker != "" {
+		if err := next.Data.UseKeptRequests(ctx); err != nil {
+			return nil, open.WithStoreCode(fmt.Errorf("--data %s: %w", o.Data, err))
+		}
+	}
+	if err := e.checkData(next); err != nil {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", o.Data, err))
+	}
+	if first != nil {
+		if err := e.addModel(ctx, next, first); err != nil {
+			return nil, err
+		}
+	}
+	if p.ranker != "" {
+		next.ranker = &modelSource{opener: e.opener.Following(e.warn), flag: "ranker", runURL: p.ranker, data: next.Data, ranker: true, warn: e.warn}
+		next.Ranker, err = next.ranker.loadFirst(ctx)
+	}
+	return next, err
+}
+
+// checkData refuses a data set that lacks what the ranker needs, or most of what the server has.
+func (e *editions) checkData(next *edition) error {
+	m := next.Data.Meta()
+	if next.places.ranker != "" && m.Ranking == nil {
+		return errors.New("it has no ranking requests, from which the counters of --ranker come; import it with --requests")
+	}
+	if e.current == nil {
+		return nil
+	}
+	old := e.current.Data.Meta()
+	// Retiring loses no item, and the next data set need not have the items that are retired now.
+	offered := old.Items - len(e.current.Data.RetiredItems())
+	if 2*m.Users < old.Users || 2*m.Items < offered {
+		return fmt.Errorf("it has %d users and %d items, and the server has %d and %d; "+
+			"want a data set with the whole log, from `ringleader data add`, or a new server", m.Users, m.Items, old.Users, offered)
+	}
+	if next.places.ranker != "" && !slices.Equal(m.Ranking.Labels, old.Ranking.Labels) {
+		return fmt.Errorf("it has the labels %q; want %q, or a new server", m.Ranking.Labels, old.Ranking.Labels)
+	}
+	return nil
+}
+
+// addModel loads the model that finds items, and what the terms of its score know.
+func (e *editions) addModel(ctx context.Context, next *edition, first *open.Checkpoint) (err error) {
+	s := next.model
+	s.data, s.sample, s.asOfMS = next.Data, next.data.sample, next.AsOfMS
+	s.scores = newScoreSource(e.opener, s.sample, s.asOfMS)
+	if next.Model, err = s.loadModel(ctx, first); err != nil {
+		return s.nameFlag(err)
+	}
+	if !s.towersOnly && !s.usesStoredTerms {
+		next.data.noteLaterFit(e.warn)
+	}
+	return nil
+}
+
+func (e *edition) close() error {
+	if e.model != nil {
+		e.model.close()
+	}
+	return e.data.close()
+}

@@ -1,0 +1,134 @@
+// Package recommend does the work of the recommender's commands: evaluate, embed, recommend,
+// serve, data add and data terms.
+package recommend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/runs"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
+)
+
+// EvaluateOptions are the flags of ringleader evaluate.
+type EvaluateOptions struct {
+	Data          string
+	Staleness     []evaluation.Staleness
+	Protocol      evaluation.Protocol
+	SkipBaselines bool
+	TowersOnly    bool // no terms for repeats, related items and trends
+	// TermsBeforeCut chooses the terms on the window before the cut, which the towers have seen.
+	TermsBeforeCut bool
+	Device         devices.DeviceOptions // the zero value is the CPU
+	Score          Score
+	CountAllUsers  bool // see evaluation.Options
+	K              int  // the same
+}
+
+// Evaluate evaluates a checkpoint that was loaded with its job. Notes go to warn.
+func Evaluate(ctx context.Context, opener open.Opener, c *open.Checkpoint, o EvaluateOptions, warn io.Writer) (_ *evaluation.Report, err error) {
+	if err := o.Score.check(); err != nil {
+		return nil, err
+	}
+	data, closeData, err := opener.OpenData(ctx, o.Data)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, closeData()) }()
+	f, err := fitToData(ctx, opener, c, data, warn)
+	if err != nil {
+		return nil, err
+	}
+	open := data.OpenSampleOfAll
+	if o.TowersOnly && o.SkipBaselines { // nothing is counted
+		open = data.OpenSample
+	}
+	sample, err := open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, sample.Close()) }()
+	if all, used := data.Meta(), sample.Meta(); used.Users < all.Users && all.HasLeaveOneOut() {
+		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d users\n", used.Users, all.Users)
+	} else if used.Users < all.Users {
+		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d held-out users, and %d of %d training users for the fitted baselines\n",
+			used.HeldoutUsers, all.HeldoutUsers, used.Users-used.HeldoutUsers, all.Users-all.HeldoutUsers)
+	}
+	losses, err := runs.ReadLosses(c.RunURL, c.State.Step)
+	if err != nil {
+		return nil, err
+	}
+	dev, err := openDevice(o.Device, warn)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, dev.Close()) }()
+	towers, closeProgram, err := openTowers(ctx, opener, c, data, warn)
+	if err != nil {
+		return nil, err
+	}
+	defer closeProgram()
+	options := evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
+		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines, Progress: showStages(ctx),
+		K: o.K, CountAllUsers: o.CountAllUsers, SeenUntilMS: f.trainedUntilMS, OtherImport: f.otherImport}
+	if err := o.addScore(ctx, opener, f, &options, warn); err != nil {
+		return nil, err
+	}
+	report, err := evaluation.Run(ctx, options)
+	if err != nil || report.Targets != evaluation.Window {
+		return report, err
+	}
+	late, err := evaluateLate(ctx, opener, c, options, sample.Meta().HeldoutUsers < data.Meta().HeldoutUsers)
+	report.AddLate(late)
+	return report, err
+}
+
+// addScore gives an evaluation the stored terms and the learned score, as far as the flags want.
+func (o *EvaluateOptions) addScore(ctx context.Context, opener open.Opener, f *fitted, options *evaluation.Options, warn io.Writer) error {
+	score, m := o.Score, options.Data.Meta()
+	if o.TermsBeforeCut {
+		score = cmp.Or(score, TermsScore)
+	} else if err := f.addStoredTerms(ctx, opener, options, warn); err != nil {
+		return err
+	}
+	if o.TowersOnly {
+		return nil
+	}
+	isLearned, err := score.isLearned(options.Terms, !m.HasLeaveOneOut() && cmp.Or(o.Protocol, evaluation.Window) == evaluation.Window, warn)
+	if isLearned && m.CutMS < m.LastMS && m.HeldoutUsers > 0 { // or nobody can be evaluated
+		options.Learned, err = newScoreSource(opener, options.Data, m.CutMS).fitScore(ctx, f, *options)
+	}
+	return err
+}
+
+// evaluateLate describes the items that came after the cut of o.Data, or returns nil if no held-out
+// user chose one.
+func evaluateLate(ctx context.Context, opener open.Opener, c *open.Checkpoint, o evaluation.Options, sampled bool) (_ *evaluation.LateItems, err error) {
+	log, err := o.Data.ReadLate(ctx)
+	if err != nil {
+		return nil, open.WithStoreCode(err)
+	}
+	m, late := o.Data.Meta(), evaluation.CountLate(o.Data, log, sampled)
+	if late == nil || c.Job.What.HasProgram() {
+		return late, nil
+	}
+	whole, closeWhole, err := openWhole(ctx, o.Data, m.CutMS)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, closeWhole()) }()
+	f, err := fitToData(ctx, opener, c, whole, io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	if err := whole.LoadAll(ctx); err != nil {
+		return nil, err
+	}
+	o.Data, o.Params = whole, f.params
+	return late, late.Measure(ctx, o, m.Items)
+}

@@ -1,0 +1,2 @@
+// Package runs lists, compares, exports and audits the runs of any job.
+package runs

@@ -1,0 +1,93 @@
+package sources
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training"
+)
+
+// dataSet is a data set that a source reads.
+type dataSet struct {
+	data   *dataset.Dataset
+	what   job.What
+	store  checkpoints.Store // that data reads from; nil if the caller closes data
+	device device.Device     // for Evaluate
+	inputs json.RawMessage   // for checkpoints
+	read   *dataset.Inputs   // inputs, with the parts that checkpoints do not keep
+	note   func(string)      // may be nil
+}
+
+// Close implements training.Source.
+func (d *dataSet) Close() {
+	if d.store != nil {
+		_ = d.data.Close() // it was only read
+		d.store.Close()
+	}
+}
+
+// openDataSet opens the job's data set.
+func (o *Opener) openDataSet(ctx context.Context, what job.What, host training.Host) (*dataSet, error) {
+	store, err := host.OpenStore(ctx, what.Data)
+	if err != nil {
+		return nil, fmt.Errorf("open data %s: %w", what.Data, err)
+	}
+	data, err := dataset.Open(ctx, store, o.CacheDir)
+	if err != nil {
+		store.Close()
+		return nil, blameMachine(fmt.Errorf("open data %s: %w", what.Data, err))
+	}
+	set := &dataSet{data: data, what: what, store: store, device: o.Device, note: host.Note}
+	if err := set.readInputs(ctx); err != nil {
+		set.Close()
+		return nil, fmt.Errorf("open data %s: %w", what.Data, err)
+	}
+	return set, nil
+}
+
+// openData opens the job's data set, and the source on it.
+func (o *Opener) openData(ctx context.Context, what job.What, host training.Host) (training.Source, error) {
+	set, err := o.openDataSet(ctx, what, host)
+	if err != nil {
+		return nil, err
+	}
+	if got := set.data.Meta().Digest; got != what.DataDigest {
+		err = fmt.Errorf("what.data %s: content digest %s, the job was submitted with %s", what.Data, got, what.DataDigest)
+	}
+	var source training.Source
+	if err == nil {
+		source, err = set.openSource(ctx)
+	}
+	if err != nil {
+		set.Close()
+		return nil, err
+	}
+	o.pruneCache()
+	return source, nil
+}
+
+// OnData opens the source of a job on an open data set. The caller closes data after the source.
+func OnData(ctx context.Context, what job.What, data *dataset.Dataset) (training.Source, error) {
+	return (&dataSet{data: data, what: what}).openSource(ctx)
+}
+
+func (d *dataSet) openSource(ctx context.Context) (training.Source, error) {
+	if d.what.Task == job.TaskRank {
+		return openRanking(ctx, d)
+	}
+	return openSequences(d)
+}
+
+// blameMachine makes an error of the cache a *training.MachineError.
+func blameMachine(err error) error {
+	if errors.Is(err, dataset.ErrCache) {
+		return &training.MachineError{Err: err}
+	}
+	return err
+}

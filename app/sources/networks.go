@@ -1,0 +1,84 @@
+package sources
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training"
+)
+
+// openSequences opens the source of a job that learns from the users' sequences of actions.
+func openSequences(d *dataSet) (training.Source, error) {
+	sampler, err := dataset.NewSampler(d.data, d.what)
+	if err != nil {
+		return nil, &training.JobError{Err: fmt.Errorf("sample users: %w", err)}
+	}
+	m, err := model.New(d.what, d.data.Meta())
+	if err != nil {
+		return nil, &training.JobError{Err: fmt.Errorf("build model: %w", err)}
+	}
+	logQ := sampler.LogQ() // for all lanes
+	return &sampled[dataset.Batch, model.Input]{
+		dataSet: d, Trainable: m, sampler: &maskWatcher{Sampler: sampler, set: d},
+		examples: func(b *dataset.Batch) int { return len(b.User) },
+		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.Batch, model.Input], error) {
+			r, err := m.NewRunner(dev, lane, d.data.Vectors(), logQ)
+			if err != nil {
+				return nil, err
+			}
+			r.SetPopularity(d.data.Popularity())
+			return r, nil
+		},
+	}, nil
+}
+
+// maskWatcher gives a note if the mask of a user's own items leaves few negatives. It reads the
+// first shard, so only one worker does.
+type maskWatcher struct {
+	*dataset.Sampler
+	set  *dataSet
+	once sync.Once
+}
+
+// OpenShards implements sampler.
+func (w *maskWatcher) OpenShards(ctx context.Context, shards ...ringleader.Shard) error {
+	err := w.Sampler.OpenShards(ctx, shards...)
+	if err == nil && w.set.note != nil && w.set.what.Negatives.MinUnmasked == 0 && slices.Contains(shards, 0) {
+		w.once.Do(func() {
+			if share := w.MeasureCrowded(0); share >= .25 {
+				w.set.note(fmt.Sprintf("for about %.0f %% of the users, most negatives are their own items and are masked, "+
+					"so the towers hardly learn to rank these; set what.negatives.min_unmasked to 0.5", 100*share))
+			}
+		})
+	}
+	return err
+}
+
+// openRanking opens the source of a job with what.task rank, which learns from ranking requests.
+func openRanking(ctx context.Context, d *dataSet) (training.Source, error) {
+	m, err := model.NewRanker(d.what, d.data.Meta())
+	if err != nil {
+		return nil, &training.JobError{Err: err}
+	}
+	sampler, err := dataset.NewRequestSampler(d.data, d.what)
+	if err != nil {
+		return nil, &training.JobError{Err: fmt.Errorf("sample requests: %w", err)}
+	}
+	catalogue, err := m.NewRankerCatalogue(ctx, d.data)
+	if err != nil {
+		return nil, err
+	}
+	return &sampled[dataset.RequestBatch, model.RankerInput]{
+		dataSet: d, Trainable: m, sampler: sampler,
+		examples: func(b *dataset.RequestBatch) int { return len(b.Request) },
+		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.RequestBatch, model.RankerInput], error) {
+			return m.NewRunner(dev, lane, catalogue)
+		},
+	}, nil
+}

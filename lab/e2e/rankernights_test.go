@@ -1,0 +1,117 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+)
+
+// newRankingShop returns a shop whose import has the first days of the rows. Each later day has a
+// file of actions in logs, and one of impressions in shown. No ranker is published yet.
+func newRankingShop(t *testing.T, rows []pagelog.Row, importedDays int) *shop {
+	s := &shop{T: t, dir: t.TempDir()}
+	s.job = s.path("shop.yaml")
+	write := func(text string, names ...string) {
+		noError(t, os.MkdirAll(filepath.Dir(s.path(names...)), 0o755))
+		noError(t, os.WriteFile(s.path(names...), []byte(text), 0o644))
+	}
+	for day := range pagelog.Days {
+		today := pagelog.SelectDays(rows, day, day+1)
+		write(pagelog.FormatActions(today), "logs", pagelog.Date(day)+".csv")
+		write(pagelog.FormatImpressions(today), "shown", pagelog.Date(day)+".csv")
+	}
+	first, last := pagelog.SelectDays(rows, 0, importedDays), importedDays-1
+	mustRun(t, "data", "import", pagelog.Write(t, "log.csv", pagelog.FormatActions(first)), "--out", s.path("import"),
+		"--cut", pagelog.Date(5), "--eval-days", "2", "--min-item-users", "1", "--labels", "click", "--rank-cut", "end",
+		"--requests", pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(first)), "--numbers", "price", "--categories", "device")
+	write("what: {data: import, steps: 4, shards: 2, users_per_shard: 8, model: {preset: tiny}}\nhow: {deadlines: {hang: 1m}}\n", "shop.yaml")
+	mustRun(t, "local", s.job, "--dir", s.run(last))
+	mustRun(t, "data", "add-vectors", s.path("import"), "--checkpoint", s.run(last), "--out", s.data(last))
+	write(mustRun(t, "job", "init", "--data", s.data(last), "--task", "rank"), "ranker.yaml")
+	s.publish("current-data", s.data(last))
+	s.publish("current", s.run(last))
+	return s
+}
+
+// TestNightlyRanker runs the examples for cron and for Argo with impressions. Both miss a night,
+// and repeat one. Each night's ranker trains on all impressions so far, and a server can use it.
+func TestNightlyRanker(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	const importedDays = 8
+	rows := pagelog.Draw(1, 60)
+	s := newRankingShop(t, rows, importedDays)
+	d := startCoordinator(t)
+	d.startWorker("w0", "cpu")
+	run := func(command ...string) {
+		cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "SHOP="+s.dir, "PAUSE=0",
+			"RANKER="+s.path("ranker.yaml"), "RINGLEADER_COORDINATORS="+d.flags[1], "RINGLEADER_TOKEN_FILE="+d.flags[3])
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%q: %v\n%s", command, err, out)
+		}
+	}
+	argoPaths := strings.NewReplacer("/jobs", s.dir, "/logs/_shown", s.path("shown"), "/logs", s.path("logs"),
+		"s3://runs/shop", s.path("argo"), "s3://data/shop", s.path("argo-data"), "--key=ranker", "--key=argo")
+	noError(t, os.WriteFile(s.path("logs", ".current-data"), []byte(s.data(importedDays-1)), 0o644))
+
+	for _, day := range []int{8, 10, 10, 11} {
+		run("../../examples/schedulers/nightly.sh", s.job, shopDay(day))
+		run(argoCommand(t, "add", day, argoPaths)...)
+		run(argoCommand(t, "rank", day, argoPaths)...)
+
+		r := openData(t, s.path("current-data")).Meta().Ranking
+		if got, want := r.Impressions+r.Tables.Outside.Impressions, len(pagelog.SelectDays(rows, 0, day+1)); got != int64(want) {
+			t.Errorf("day %d: the data set has %d impressions, want %d", day, got, want)
+		}
+		want := digestOf(t, s.path("rankers", shopDay(day)))
+		argoRanker := strings.TrimSpace(readFile(t, s.path("logs", ".current-ranker")))
+		if digestOf(t, s.path("current-ranker")) != want || digestOf(t, argoRanker) != want {
+			t.Errorf("day %d: cron and Argo have not both published the night's ranker", day)
+		}
+	}
+	if digestOf(t, s.path("rankers", shopDay(10))) == digestOf(t, s.path("rankers", shopDay(11))) {
+		t.Error("the last day has not changed the ranker")
+	}
+	url := startServer(t, s.path("current"), "--ranker", s.path("current-ranker"), "--data", s.path("current-data"),
+		"--towers-only", "--drain", "0s", "--deadline", "1m")
+	r, err := recommend(url, `{"user": "c1", "candidates": ["i1", "i50"], "features": {"price": [30, 2], "device": "ios"}}`)
+	if err != nil || len(r.Items) != 2 {
+		t.Errorf("%+v, %v; expected both items", r, err)
+	}
+}
+
+// TestRankerRefusesAndWarns: a ranker refuses an import whose features have another encoding. An
+// embedding model that has trained on the ranker's days causes warnings.
+func TestRankerRefusesAndWarns(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	rows := pagelog.Draw(1, 60)
+	s := newRankingShop(t, rows, 8)
+	later := s.path("later")
+	mustRun(t, "data", "add", s.path("import"), s.path("logs", shopDay(8)+".csv"), "--requests", s.path("shown", shopDay(8)+".csv"),
+		"--rank-cut", shopDay(8), "--out", later)
+	informed, _ := runLocal(t, s.job, "--set", "what.data="+later)
+	const leak = "trained on actions after the cut"
+	out, stderr, err := runProgram(t, "data", "add-vectors", later, "--checkpoint", informed, "--out", s.path("leaking"))
+	if err != nil || !strings.Contains(out+stderr, leak) {
+		t.Errorf("add-vectors: %v, without a warning:\n%s%s", err, out, stderr)
+	}
+	ranker, _ := runLocal(t, s.path("ranker.yaml"), "--set", "what.data="+s.path("leaking"))
+	if report := mustRun(t, "evaluate", ranker, "--data", s.path("leaking")); !strings.Contains(report, leak) {
+		t.Errorf("evaluate does not repeat the warning:\n%s", report)
+	}
+
+	ranker, _ = runLocal(t, s.path("ranker.yaml"), "--set", "what.data="+later, "--set", "what.ranker.user=pinnersage")
+	first := pagelog.SelectDays(rows, 0, 8)
+	inCents := strings.ReplaceAll(pagelog.FormatImpressions(first), ".5,", "50,")
+	mustRun(t, "data", "import", pagelog.Write(t, "log.csv", pagelog.FormatActions(first)), "--out", s.path("cents"),
+		"--cut", pagelog.Date(5), "--eval-days", "2", "--min-item-users", "1", "--labels", "click", "--rank-cut", "end",
+		"--requests", pagelog.Write(t, "shown.csv", inCents), "--numbers", "price", "--categories", "device")
+	expectFailure(t, 3, "other quantiles or categories", "serve", "--ranker", ranker, "--data", s.path("cents"), "--listen", "127.0.0.1:0")
+}

@@ -1,0 +1,38 @@
+// Package releases checks that today's program keeps the promises of earlier releases.
+//
+// testdata has an archive for each release, named after its commit. An archive holds the files
+// that the release wrote: data sets, checkpoints, embeddings, keys, and a coordinator's log and
+// backup. Its record.json has what the release said about them: digests, recommendations, and the
+// answers of its commands and HTTP API, which later answers may only extend. An archive with the
+// suffix -cuda has a cluster with an emulated GPU.
+//
+// TestRecordedVersions opens each archive, continues its unfinished runs and jobs, and compares the
+// results with the record. It skips the parts that an archive lacks. It passes on any processor:
+// in a different numerics class, it compares digests only for programs whose arithmetic is the same
+// everywhere, and the weights of the others within a tolerance.
+//
+// TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
+//
+// TestListingsOfTheLastRelease compares the output of all list and show commands of both builds.
+//
+// TestRollingUpgrade replaces the processes of the last release during a job. No test compiles an
+// earlier one: the archives with other suffixes hold files that only their release could write.
+//
+// testdata also has the protocols of the last release, with which make lint compares today's.
+//
+// At a release, extend TestRecord with what the release newly stores, and run these commands on its
+// commit. Then add the commit to the list `recorded`, scripts/released-build.sh and .ci/promises,
+// and empty the list `corrections`. Record its level in coordinator/release/released_test.go, and
+// open the next one in coordinator/release/release.go. The release becomes release.Oldest: move the
+// rows of the table of settings to coordinator/release/testdata/settings-of-oldest.txt, and delete
+// the code that only served the release before it.
+//
+//	make build tools
+//	TOOLS=.cache/tools scripts/release-files.sh
+//	export RINGLEADER_PYTHON=$(scripts/python-venv.sh)
+//	export RINGLEADER_TORCH=$(scripts/program-python.sh)
+//	go test ./lab/e2e/releases -run 'TestRecord$' -record "$PWD/bin/ringleader"
+//	make cuda emulation
+//	export LD_LIBRARY_PATH=$PWD/.cache/cuda-build/emulation
+//	go test ./lab/e2e/releases -run 'TestRecord$' -gpu -record "$PWD/bin/ringleader-cuda"
+package releases

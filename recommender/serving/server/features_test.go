@@ -1,0 +1,300 @@
+//go:build !lean
+
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
+	"github.com/ringleader-dev/ringleader/proto/servingpb"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
+)
+
+var pageRows = pagelog.Draw(1, 30)
+
+// importPages imports the first days of pageRows. A ranker trains on days 3 to 7.
+func importPages(t *testing.T, days int) string {
+	t.Helper()
+	rows := pagelog.SelectDays(pageRows, 0, days)
+	o := importer.Options{
+		Sources: []string{pagelog.Write(t, "log.csv", pagelog.FormatActions(rows))}, Out: t.TempDir(),
+		Items: pagelog.Write(t, "items.csv", pagelog.FormatItems()), ItemText: []string{"title"}, Interest: "kind",
+		Requests: pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(rows)), Labels: []string{"click"},
+		Numbers: []string{"price", "weight"}, Categories: []string{"device", "brand"},
+		Cut: pagelog.Date(3), RankCut: pagelog.Date(8), RankUntil: pagelog.Date(days), Threads: 1,
+	}
+	_, err := importer.Import(t.Context(), o)
+	noError(t, err)
+	return o.Out
+}
+
+// addLastDays gives the import of nine days a copy of a model, and then the remaining days.
+func addLastDays(t *testing.T, imported string) string {
+	t.Helper()
+	d, dir := openFolder(t, imported), t.TempDir()
+	m := newUntrainedModel(t, d)
+	inputs, err := d.Inputs(t.Context(), m.Job)
+	noError(t, err)
+	zeros := func(rows int) dataset.Vectors {
+		return dataset.Vectors{Rows: rows, Cols: m.Job.Model.Dim, Data: make([]float32, rows*m.Job.Model.Dim)}
+	}
+	added := &dataset.Representation{Name: "former", Users: zeros(d.Meta().Ranking.Requests), Items: zeros(d.Meta().ForRanker().Items)}
+	added.Model, err = model.EncodeCopy(m.Job, m.Params, inputs)
+	noError(t, err)
+	_, err = dataset.AddRepresentation(t.Context(), d, dir, added)
+	noError(t, err)
+	dir = addToFolder(t, dir, importer.AddOptions{}) // which drops the zeros
+
+	dev, err := cpu.Open(cpu.Options{})
+	noError(t, err)
+	defer func() { noError(t, dev.Close()) }()
+	rows := pagelog.SelectDays(pageRows, 9, pagelog.Days)
+	return addToFolder(t, dir, importer.AddOptions{
+		Options: importer.Options{
+			Sources:  []string{pagelog.Write(t, "log.csv", pagelog.FormatActions(rows))},
+			Requests: pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(rows)), RankCut: pagelog.Date(8),
+		},
+		OpenEmbedder: model.OpenCopiesOn(func() (device.Device, error) { return dev, nil }),
+	})
+}
+
+// servePages serves an untrained ranker that reads some user vectors, with or without a retriever.
+func servePages(t *testing.T, dir, user string, retrieves bool) *server {
+	t.Helper()
+	d := openFolder(t, dir)
+	return serveData(t, d, func(o *Options) {
+		what := newUntrainedRanker(t, d).Job
+		what.Ranker.User = user
+		m, err := model.NewRanker(what, d.Meta())
+		noError(t, err)
+		o.Ranker, o.RankBy = initialModel(t, m, what), []float64{1}
+		if !retrieves {
+			o.Model = nil
+		}
+	})
+}
+
+func encodeFeatures(t *testing.T, features map[string]any) map[string]json.RawMessage {
+	t.Helper()
+	text, err := json.Marshal(features)
+	noError(t, err)
+	var encoded map[string]json.RawMessage
+	noError(t, json.Unmarshal(text, &encoded))
+	return encoded
+}
+
+func postRequest(t *testing.T, web *httptest.Server, r Request) (answer Response) {
+	t.Helper()
+	body, err := json.Marshal(r)
+	noError(t, err)
+	response, err := web.Client().Post(web.URL+"/v1/recommend", "application/json", bytes.NewReader(body))
+	noError(t, err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s", body, response.Status)
+	}
+	noError(t, json.NewDecoder(response.Body).Decode(&answer))
+	return answer
+}
+
+// The requests are made from the rows of the shop's files, so a client needs nothing of the data
+// set to get the probabilities of the evaluation. They include visitors, items that nobody has
+// chosen, missing prices and rare devices.
+func TestEveryEvaluatedPageGetsItsProbabilities(t *testing.T) {
+	imported := importPages(t, 9)
+	for _, c := range []struct {
+		name, dir, user string
+		retrieves       bool
+	}{
+		{"an import", imported, "pinnersage", true},
+		{"later days", addLastDays(t, imported), "former", false},
+	} {
+		s := servePages(t, c.dir, c.user, c.retrieves)
+		shown, err := ranking.Load(t.Context(), s.Data)
+		noError(t, err)
+		scores, err := shown.Score(t.Context(), s.Data, s.Ranker.Job, s.Ranker.Params, s.Device)
+		noError(t, err)
+		refs, err := s.Data.LoadShown(t.Context())
+		noError(t, err)
+		want := map[string]float64{}
+		for _, r := range refs {
+			for i := r.Offset[r.Index]; i < r.Offset[r.Index+1] && r.TimeMS[r.Index] >= shown.Meta.CutMS; i++ {
+				key := fmt.Sprint(s.Data.User(int(r.User[r.Index])).ID, r.TimeMS[r.Index], s.catalogue.itemID(r.Item[i]))
+				want[key] = sigmoid(scores.Logits[len(want)])
+			}
+		}
+		compared := 0
+		web := httptest.NewServer(s.newHandler())
+		defer web.Close()
+		for page := range slices.Chunk(pagelog.SelectDays(pageRows, 8, pagelog.Days), pagelog.PageSize) {
+			if page[0].TimeMS >= shown.Meta.UntilMS {
+				continue
+			}
+			request := Request{User: page[0].User, TimeMS: page[0].TimeMS}
+			var prices []json.RawMessage
+			for _, row := range page {
+				request.Candidates = append(request.Candidates, row.Item)
+				prices = append(prices, json.RawMessage(cmp.Or(row.Price, "null")))
+			}
+			request.Features = encodeFeatures(t, map[string]any{"Price": prices, "device": page[0].Device})
+			for _, item := range postRequest(t, web, request).Items {
+				compared++
+				if p := want[fmt.Sprint(page[0].User, page[0].TimeMS, item.Item)]; math.Abs(item.Score-p) > 1e-5 {
+					t.Fatalf("%s: %+v: %s gets %v; the evaluation has %v", c.name, page[0], item.Item, item.Score, p)
+				}
+			}
+		}
+		if compared != len(want) || compared == 0 {
+			t.Errorf("%s: the server has ranked %d of %d impressions", c.name, compared, len(want))
+		}
+	}
+}
+
+func TestOmittedFeatures(t *testing.T) {
+	s := servePages(t, importPages(t, 9), "pinnersage", true)
+	e := s.Data.Meta().Ranking.Features
+	rank := func(features map[string]any) Response {
+		return mustRecommend(t, s, Request{User: "c1", Candidates: []string{"i3", "unknown", "i44", "i3"}, Features: encodeFeatures(t, features)})
+	}
+	omitted := rank(nil)
+	usual := map[string]any{"price": e.Numbers[0].Median, "device": "ios", "weight": []int{3, 0, 44, 9}, "brand": []string{"brand1", "", "brand0", "brand0"}}
+	if sent := rank(usual); !reflect.DeepEqual(sent.Items, omitted.Items) || len(sent.Items) != 2 || sent.DefaultFeatures != nil {
+		t.Errorf("with the usual values and those of the catalogue: %+v; without them: %+v", sent, omitted)
+	}
+	if !slices.Equal(omitted.DefaultFeatures, []string{"price", "device"}) {
+		t.Errorf("the answer names %q; want the features that the catalogue lacks", omitted.DefaultFeatures)
+	}
+	// No training impression has another brand, or lacks its weight.
+	if got := rank(map[string]any{"price": nil, "device": "tv", "weight": nil, "brand": "new"}).DefaultFeatures; !slices.Equal(got, []string{"weight", "brand"}) {
+		t.Errorf("the answer names %q; want the features whose values never occurred", got)
+	}
+	asNumber, asText := rank(map[string]any{"device": json.RawMessage("3.0")}), rank(map[string]any{"device": "3"})
+	if !reflect.DeepEqual(asNumber.Items, asText.Items) || reflect.DeepEqual(asText.Items, omitted.Items) {
+		t.Errorf("the device 3.0 gives %+v, and \"3\" gives %+v; want the same, unlike ios", asNumber.Items, asText.Items)
+	}
+
+	call, err := servingpb.NewRecommendServiceClient(dialServer(t, s)).Recommend(t.Context(), &servingpb.RecommendRequest{
+		User: "c1", Candidates: &servingpb.ItemList{Items: []string{"i3", "i44"}},
+		Features: map[string]*servingpb.Feature{
+			"price": {Value: &servingpb.Feature_Numbers{Numbers: &servingpb.NumberList{Values: []float64{2.5, math.NaN()}}}},
+			"brand": {Value: &servingpb.Feature_Texts{Texts: &servingpb.TextList{Values: []string{"brand0", "brand1"}}}},
+		},
+	})
+	noError(t, err)
+	same := rank(map[string]any{"price": []any{2.5, 0, nil, 0}, "brand": []string{"brand0", "", "brand1", ""}})
+	if call.Items[0].Score != same.Items[0].Score || call.Items[1].Score != same.Items[1].Score || !slices.Equal(call.DefaultFeatures, []string{"device"}) {
+		t.Errorf("over gRPC: %v; over HTTP: %+v", call, same)
+	}
+
+	for body, want := range map[string]string{
+		`"candidates": ["i1"], "features": {"cost": 1}`:              `features has \"cost\": want some of price, weight, device, brand`,
+		`"candidates": ["i1"], "features": {"price": [1, 2]}`:        "features.price has 2 values: want one for each of the 1 candidates",
+		`"features": {"price": [1]}`:                                 "features.price is a list",
+		`"candidates": ["i1"], "features": {"price": "9.9"}`:         "features.price has the value",
+		`"candidates": ["i1"], "features": {"price": [1e39]}`:        "features.price has the value 1e39",
+		`"candidates": ["i1"], "features": {"device": {"a": 1}}`:     "features.device has the value",
+		`"candidates": ["i1"], "features": {"price": 1, "PRICE": 2}`: "twice",
+	} {
+		if w := send(s, "POST", "/v1/recommend", `{"user": "c1", `+body+"}", nil); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: status %d, %s; want 400 and %s", body, w.Code, w.Body, want)
+		}
+	}
+}
+
+func TestItemsThatOnlyTheRankerKnows(t *testing.T) {
+	dir := addToFolder(t, importPages(t, 9), importer.AddOptions{Options: importer.Options{MinItemUsers: 1000}, RetireItems: writeText(t, "i45")})
+	s := servePages(t, dir, "pinnersage", true)
+	if item, found := s.catalogue.findItem("i44"); !found || int(item) < s.Data.Meta().Items {
+		t.Fatalf("i44 is item %d, %t; want one outside the catalogue", item, found)
+	}
+	request := Request{User: "c1", Allowed: []string{"i1", "i43", "i44", "i45"}, Blocked: []string{"i43"}, Explain: true}
+	before := mustRecommend(t, s, request)
+	if ids := slices.Sorted(slices.Values(before.itemIDs())); !slices.Equal(ids, []string{"i1", "i44"}) {
+		t.Errorf("the list has %q; want neither the blocked item nor the retired one", ids)
+	}
+	request.Actions = []Action{{Item: "i44"}}
+	if after := mustRecommend(t, s, request); after.Actions != before.Actions+1 || after.Items[0].Score == before.Items[0].Score {
+		t.Errorf("an action on such an item changes %+v to %+v", before, after)
+	}
+	if list := mustRecommend(t, s, Request{Actions: request.Actions, SkipSeen: true}); len(list.Items) != defaultCount || !list.Popular {
+		t.Errorf("a visitor with only that action gets %+v; want the popular items", list)
+	}
+}
+
+// The judge is encoding/json.
+func TestSplitValuesOfRandomLists(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	values := []string{"1", "-2.5e3", "null", "true", `"a,b"`, `"]"`, `"\""`, "[1,2]", `{"a":[1,2]}`, "0"}
+	for range 2000 {
+		var parts []string
+		for range random.IntN(5) {
+			parts = append(parts, strings.Repeat(" ", random.IntN(2))+values[random.IntN(1+random.IntN(len(values)))]+strings.Repeat("\n", random.IntN(2)))
+		}
+		text := "[" + strings.Join(parts, ",") + strings.Repeat(" ", random.IntN(2)) + "]"
+		var want []json.RawMessage
+		noError(t, json.Unmarshal([]byte(text), &want))
+		if got, isList := splitValues(nil, []byte(text)); !isList || fmt.Sprintf("%s", got) != fmt.Sprintf("%s", want) {
+			t.Fatalf("%s is %s, %t; want %s", text, got, isList, want)
+		}
+	}
+}
+
+// The judge is strconv.
+func TestParseRandomNumbers(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 100_000 {
+		text := make([]byte, random.IntN(11))
+		for i := range text {
+			text[i] = "0123456789012345678909..-e"[random.IntN(26)]
+		}
+		want, err := strconv.ParseFloat(string(text), 32)
+		if got, ok := parseNumber(text); ok != (err == nil) || ok && math.Float32bits(got) != math.Float32bits(float32(want)) {
+			t.Fatalf("%s is %v, %t; want %v, %v", text, got, ok, want, err)
+		}
+	}
+}
+
+// The judge is encoding/json, with parseNumber for each value.
+func TestParseRandomNumberLists(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	values := []string{"1", "-0", "12.25", "0.12345678", "-2.5e3", "null", "true", "1e39", `"1,2"`, "[1,2]", `{"a":1,"b":2}`}
+	spaces := []string{"", "", " ", "\n  "}
+	for range 20_000 {
+		var parts []string
+		for range random.IntN(5) {
+			value := values[random.IntN(1+random.IntN(len(values)))]
+			parts = append(parts, spaces[random.IntN(len(spaces))]+value+spaces[random.IntN(len(spaces))])
+		}
+		text := []byte("[" + strings.Join(parts, ",") + "]")
+		count := max(0, len(parts)-1+random.IntN(3))
+		var elements []json.RawMessage
+		noError(t, json.Unmarshal(text, &elements))
+		var want []float32
+		isValid := count > 0 && count == len(elements)
+		for _, element := range elements {
+			x, ok := parseNumber(element)
+			want = append(want, x)
+			isValid = isValid && ok
+		}
+		if got, ok := parseNumberList(text, count); ok != isValid || ok && fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Fatalf("%s for %d candidates is %v, %t; want %v, %t", text, count, got, ok, want, isValid)
+		}
+	}
+}

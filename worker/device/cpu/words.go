@@ -1,0 +1,80 @@
+package cpu
+
+import (
+	"github.com/ringleader-dev/ringleader/allreduce/exact"
+	"github.com/ringleader-dev/ringleader/internal/vectoradd"
+	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu/internal/fused"
+)
+
+var (
+	_ device.Fused     = (*lane)(nil)
+	_ device.WordAdder = (*lane)(nil)
+)
+
+// ToWords implements device.Fused for exact64 and exact32.
+func (l *lane) ToWords(w device.Words, x device.F32, first bool, seen device.I8, bad device.I64) (done int) {
+	o := l.beginOp("ToWords")
+	o.checkWords(w, x)
+	device.CheckRoom(o.Check, "bad", bad, 3)
+	if w.Bytes != 8 {
+		device.CheckVec(o.Check, "seen", seen, exact.Blocks(x.N))
+	}
+	if !o.OK() {
+		return 0
+	}
+	var total int64
+	switch values := device.View(l.dev, x); w.Bytes {
+	case 8:
+		done, total = fused.ToFixed(viewWords[int64](l, w.Addr, w.N), values, w.Limit, first)
+	case 4:
+		done, total = fused.ToBlocks(viewWords[int32](l, w.Addr, w.N), values,
+			device.View(l.dev, w.Exponents), device.View(l.dev, seen), w.Fraction, first)
+	}
+	device.View(l.dev, bad)[2] += total
+	return done
+}
+
+// FromWords implements device.Fused for exact64 and exact32.
+func (l *lane) FromWords(x device.F32, w device.Words, divisor float64) (total int64, squares float64, ok bool) {
+	o := l.beginOp("FromWords")
+	if o.checkWords(w, x); !o.OK() {
+		return 0, 0, false
+	}
+	switch values := device.View(l.dev, x); w.Bytes {
+	case 8:
+		return fused.FromFixed(values, viewWords[int64](l, w.Addr, w.N), divisor)
+	case 4:
+		return fused.FromBlocks(values, viewWords[int32](l, w.Addr, w.N), device.View(l.dev, w.Exponents), w.Fraction, divisor)
+	}
+	return 0, 0, false
+}
+
+// checkWords checks words that belong to the floats x.
+func (o op) checkWords(w device.Words, x device.F32) {
+	o.WordVector(w.Addr, w.N, w.Bytes)
+	device.CheckVec(o.Check, "x", x, w.N)
+	if w.Bytes != 8 {
+		device.CheckBlocks(o.Check, x, x, w.Exponents, w.Fraction, 8*w.Bytes-1)
+	}
+}
+
+// AddWords implements device.WordAdder.
+func (l *lane) AddWords(dst, src uintptr, n, bytes int) {
+	o := l.beginOp("AddWords")
+	o.WordVector(dst, n, bytes)
+	o.WordVector(src, n, bytes)
+	switch {
+	case !o.OK():
+	case bytes == 2:
+		vectoradd.Add(viewWords[int16](l, dst, n), viewWords[int16](l, src, n))
+	case bytes == 4:
+		vectoradd.Add(viewWords[int32](l, dst, n), viewWords[int32](l, src, n))
+	default:
+		vectoradd.Add(viewWords[int64](l, dst, n), viewWords[int64](l, src, n))
+	}
+}
+
+func viewWords[T device.Number](l *lane, addr uintptr, n int) []T {
+	return device.View(l.dev, device.Buf[T]{Addr: addr, N: n})
+}
