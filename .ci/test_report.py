@@ -15,8 +15,10 @@ MAKEFILE = (HERE / "../Makefile").read_text()
 
 
 def follow_go(folder: Path, tests: str) -> str:
-    """Runs tests as the package `serving`, and returns what the report prints meanwhile."""
-    (folder / "go.mod").write_text("module github.com/ringleader-dev/ringleader/serving\n")
+    """Runs tests as the package `recommender/serving`, and returns what the report prints meanwhile."""
+    (folder / "go.mod").write_text(
+        "module github.com/ringleader-dev/ringleader/recommender/serving\n"
+    )
     source = 'package p\nimport "testing"\nfunc TestGood(t *testing.T) { t.Log("quiet") }\n'
     (folder / "p_test.go").write_text(source + tests)
     go = ["go", "test", "-json", "-vet=off"]
@@ -41,13 +43,13 @@ def test_prints_only_the_output_of_failures(tmp_path: Path) -> None:
     printed = follow_go(tmp_path, 'func TestBad(t *testing.T) { t.Error("wrong"); panic("worse") }')
     assert "wrong" in printed and "panic: worse" in printed and "quiet" not in printed
     status, summary = sum_up(tmp_path)
-    assert status == 1 and "FAILED: serving TestBad" in summary
+    assert status == 1 and "FAILED: recommender/serving TestBad" in summary
 
 
 def test_a_test_has_passed_only_with_all_subtests(tmp_path: Path) -> None:
     half = 'func TestHalf(t *testing.T) { t.Run("slow", func(t *testing.T) { t.Skip() }) }\n'
     follow_go(tmp_path, half + "func TestBad(t *testing.T) { t.Fail() }")
-    for package, pattern in {"./serving": "^(TestGood)$\n", "./other": "\n"}.items():
+    for package, pattern in {"./recommender/serving": "^(TestGood)$\n", "./other": "\n"}.items():
         assert subprocess.check_output([*REPORT, "passed", tmp_path, package], text=True) == pattern
 
 
