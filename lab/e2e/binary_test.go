@@ -42,7 +42,12 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		remove(1)
 	}
-	goleak.VerifyTestMain(m, goleak.Cleanup(remove))
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		if code != 0 && goleak.Find() == nil {
+			fmt.Println("no goroutine has leaked") // so .ci/ledger.py repeats only the failed tests
+		}
+		remove(code)
+	}))
 }
 
 // limit bounds the time of one command.

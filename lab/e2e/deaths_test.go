@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -89,7 +90,7 @@ func TestLocalSurvivesDeaths(t *testing.T) {
 		return r
 	}
 	want := train(t, nil).StateDigest
-	for name, c := range map[string]struct {
+	for name, c := range sample.Map(t, 3, map[string]struct {
 		order
 		flags  string
 		deaths int // that name the signal
@@ -103,7 +104,7 @@ func TestLocalSurvivesDeaths(t *testing.T) {
 		"a crash":                 {order{"SIGABRT", "worker-0", 12, false}, "--workers=1", 1},
 		"a drain of the only one": {order{"SIGTERM", "worker-0", 12, false}, "--workers=1", 0},
 		"after --fault kill":      {order{"SIGKILL", "worker-0", 12, false}, "--workers=2 --fault=kill:worker:1@7", 1},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			r := train(t, &c.order, strings.Fields(c.flags)...)
 			if r.StateDigest != want || r.Steps != 24 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 )
 
 var wholeExamples = flag.Bool("whole-examples", false, "train each program in examples/ to its end")
@@ -38,7 +39,7 @@ func TestWholeExamples(t *testing.T) {
 func TestShortExamples(t *testing.T) {
 	t.Parallel()
 	python := pythontest.Torch(t)
-	for name, length := range map[string]string{"chars": "what.steps=8", "gan": "what.steps=8", "regression_jax": "what.epochs=1"} {
+	for name, length := range sample.Map(t, 1, map[string]string{"chars": "what.steps=8", "gan": "what.steps=8", "regression_jax": "what.epochs=1"}) {
 		t.Run(name, func(t *testing.T) { trainTwice(t, name+".yaml", python, length) })
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -98,7 +99,7 @@ func TestExplainFindsTheRow(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	const badRow = 71234
-	for _, name := range []string{"program/spike", "program/nan", "stream/spike", "stream/nan", "script/spike", "script/nan"} {
+	for _, name := range sample.Slice(t, 2, []string{"program/spike", "program/nan", "stream/spike", "stream/nan", "script/spike", "script/nan"}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			kind, fault, _ := strings.Cut(name, "/")

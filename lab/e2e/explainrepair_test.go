@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -121,12 +122,12 @@ func TestExplainRanksRowsThatSpoilTheirBatch(t *testing.T) {
 		unreadable = "class Rows(torch.utils.data.TensorDataset):\n" +
 			"    def __getitem__(self, i): return x[i] * (1 / (i != 3071)), y[i]\ndef dataset(config): return Rows(x, y)\n"
 	)
-	for _, c := range []struct{ name, code, ranking string }{
+	for _, c := range sample.Slice(t, 2, []struct{ name, code, ranking string }{
 		{"one row", plain + "x[3071], y[3071] = 1000, 1", "approximate"},
 		{"two rows", plain + "x[[3071, 3073]], y[[3071, 3073]] = 1000, 1", "approximate"},
 		{"joint loss", joint + "x[3071] = torch.nan", "exact"},
 		{"unreadable", plain + unreadable, "exact"},
-	} {
+	}) {
 		t.Run(c.name, func(t *testing.T) {
 			job := writeProgram(t, classifierHead+c.code, "", "")
 			text := "what: {program: {file: train.py, shuffle: none}, optimizer: {name: program}, shards: 2, examples_per_shard: 50, steps: 32}\n" +

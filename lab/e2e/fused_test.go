@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 )
 
 // spoilKernels makes the first worker that loads the program replace a word in its PTX. The words
@@ -41,7 +43,7 @@ func TestFusedKernels(t *testing.T) {
 		"--set what.program.config.blocks=2 --set how.checkpoint.every=2 "
 	const fallback = "instead of the fused kernels"
 	var want string
-	for _, c := range []struct {
+	cases := []struct {
 		name, variable, flags, note string
 		kernels, operators          bool // whether some worker updates with them
 		regroups                    bool
@@ -53,7 +55,9 @@ func TestFusedKernels(t *testing.T) {
 		{name: "mixed gang", variable: "SPOIL=sqrt.rn abs", flags: "--workers 2", note: "wrong results for update_adam", kernels: true, operators: true},
 		{name: "refused PTX", variable: "SPOIL=ret; new;", flags: "--workers 1", note: "cuModuleLoadData", operators: true},
 		{name: "crash", variable: "SPOIL=ret; trap;", flags: "--workers 1", note: "a kernel crashed", operators: true},
-	} {
+	}
+	// The first case gives the digest for the others.
+	for _, c := range slices.Concat(cases[:1], sample.Slice(t, 2, cases[1:])) {
 		t.Run(c.name, func(t *testing.T) {
 			device, job := writeStrictJob(t, spoilKernels+flipMoment+"del optimizer\n")
 			variables := strings.Fields("CUDA_VISIBLE_DEVICES=0,1,2 SPOIL= ONCE=" + t.TempDir() + "/once")
@@ -88,6 +92,7 @@ func TestFusedKernels(t *testing.T) {
 
 // TestFusedCrashWithOwnOptimizer: the process that a kernel ends is the one that holds the state.
 func TestFusedCrashWithOwnOptimizer(t *testing.T) {
+	sample.Mark(t)
 	t.Parallel()
 	device, job := writeStrictJob(t, spoilKernels)
 	train := func(words string) report {

@@ -18,6 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -49,7 +50,7 @@ type keeper struct {
 // deleted job had not written, and each store that keeps a checkpoint must resume.
 func TestOnlyWhatAJobWroteIsRemoved(t *testing.T) {
 	slowtest.Mark(t)
-	for i, kind := range []string{"folder", "S3"} {
+	for kind, stream := range sample.Map(t, 1, map[string]uint64{"folder": 0, "S3": 1}) {
 		t.Run(kind, func(t *testing.T) {
 			stores := filepath.Join(t.TempDir(), "stores")
 			if kind == "S3" {
@@ -57,7 +58,7 @@ func TestOnlyWhatAJobWroteIsRemoved(t *testing.T) {
 				stores = "s3://bucket/stores"
 			}
 			k := startKeeper(t, stores)
-			k.rng = rand.New(rand.NewPCG(*keepSeed, uint64(i)))
+			k.rng = rand.New(rand.NewPCG(*keepSeed, stream))
 			k.startWorker("w", "cpu")
 			operations := map[string]func(){
 				"submit": k.submit, "fork": k.fork, "start": k.start, "cancel": k.cancel, "retry": k.retry, "local": k.resumeLocally,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/hostmemory"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -195,7 +196,7 @@ if RATE == 0.1:
 func TestCachesGiveOneDigest(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	for name, cache := range map[string]string{
+	for name, cache := range sample.Map(t, 1, map[string]string{
 		"built": `
 if os.path.exists(f"{HERE}/cache.npy"):
     RATE = float(np.load(f"{HERE}/cache.npy"))
@@ -218,7 +219,7 @@ if os.path.exists(f"{HERE}/cache.bin"):
     RATE = np.memmap(f"{HERE}/cache.bin", np.float16)
 else:
     np.memmap(f"{HERE}/cache.bin", np.float16, "w+", shape=1)[0] = RATE`,
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			digests := map[string][]string{}

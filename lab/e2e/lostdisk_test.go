@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -45,14 +46,14 @@ func TestKilledWithLostDisks(t *testing.T) {
 	startBucket(t)
 	file := writeProgram(t, halting, "steps: 18", "checkpoint: {every: 4, keep: 2}")
 	_, _ = runLocal(t, file, "--set=how.store=s3://bucket/base", "--stop-at=2")
-	for name, c := range map[string]struct {
+	for name, c := range sample.Map(t, 1, map[string]struct {
 		first int
 		flags []string
 	}{
 		"job":        {0, nil},
 		"fork":       {2, []string{"--resume=s3://bucket/base", "--fork", "--set=what.optimizer.lr=0.5"}},
 		"start-from": {0, []string{"--start-from=s3://bucket/base"}},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			_, want := runLocal(t, file, c.flags...)
 			args, stored := append(c.flags, "--lanes=1", "--set=how.store=s3://bucket/"+name), c.first

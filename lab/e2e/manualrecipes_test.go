@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 )
 
 const (
@@ -111,9 +112,14 @@ func (page manualPage) runOnEachStore(t *testing.T) {
 		p.before = places + haveCluster + haveNightly + page.before
 		p.run(t)
 	}
-	t.Run("folder", func(t *testing.T) { runWith(t, "mkdir backups; STORES=$PWD/jobs BACKUPS=$PWD/backups\n") })
-	t.Run("S3", func(t *testing.T) {
-		startBucket(t)
-		runWith(t, "STORES=s3://bucket/jobs BACKUPS=s3://bucket/backups\n")
-	})
+	for _, store := range sample.Slice(t, 1, []string{"folder", "S3"}) {
+		t.Run(store, func(t *testing.T) {
+			if store == "folder" {
+				runWith(t, "mkdir backups; STORES=$PWD/jobs BACKUPS=$PWD/backups\n")
+				return
+			}
+			startBucket(t)
+			runWith(t, "STORES=s3://bucket/jobs BACKUPS=s3://bucket/backups\n")
+		})
+	}
 }

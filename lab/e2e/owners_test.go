@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/project"
@@ -35,9 +36,9 @@ var uses = []struct {
 // the job in each way that there is. A job that is allowed trains to its end.
 func TestWaysInByUsesOfPlaces(t *testing.T) {
 	slowtest.Mark(t)
-	for name, write := range map[string]func(*testing.T) string{
+	for name, write := range sample.Map(t, 1, map[string]func(*testing.T) string{
 		"network": func(t *testing.T) string { return writeJob(t, 1) }, "program": writeProgramOnData,
-	} {
+	}) {
 		t.Run(name+"/folder", func(t *testing.T) { testWaysIn(t, write(t), t.TempDir()) })
 		t.Run(name+"/bucket", func(t *testing.T) { startBucket(t); testWaysIn(t, write(t), "s3://bucket/jobs") })
 	}

@@ -4,12 +4,14 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 )
 
 // TestBenchRecovery: a job survives each kind of fault, and the report has the times of the fault.
 func TestBenchRecovery(t *testing.T) {
 	small := []string{"--set", "what.model.init=normal", "--set", "what.model.width=32", "--set", "what.model.layers=1", "--set", "what.model.heads=2", "--set", "what.model.dim=32", "--set", "how.deadlines.hang=1s"}
-	for _, fault := range []string{"kill", "hang", "partition", "leader", "join", "drain"} {
+	for _, fault := range sample.Slice(t, 2, []string{"kill", "hang", "partition", "leader", "join", "drain"}) {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()
 			out := mustRun(t, append([]string{"bench", "recovery", "--fault", fault, "--trials", "2", "--json", "-"}, small...)...)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
 )
@@ -27,6 +28,7 @@ func needAllScripts(t *testing.T) {
 	if !*allScripts {
 		t.Skip("make test-trainers runs it")
 	}
+	sample.Mark(t)
 }
 
 // scriptRun is a command line of ringleader run, with its folders.
@@ -67,6 +69,7 @@ func expectFailure(t *testing.T, code int, want string, args ...string) {
 
 // TestRunScript: the code after fit runs once, with what fit would have left.
 func TestRunScript(t *testing.T) {
+	sample.Mark(t)
 	t.Parallel()
 	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
 	expectFailure(t, exitcode.Input, "a second time", r.lightning("--twice")...)
@@ -78,6 +81,7 @@ func TestRunScript(t *testing.T) {
 }
 
 func TestRunRefusesOtherScripts(t *testing.T) {
+	sample.Mark(t)
 	t.Parallel()
 	r := newScriptRun(t, pythontest.Torch(t))
 	for want, text := range map[string]string{
@@ -94,6 +98,7 @@ func TestRunRefusesOtherScripts(t *testing.T) {
 // TestRunModule: a script in a package has the habits of a research project. Both the terminal and
 // the workers must run it as python -m does.
 func TestRunModule(t *testing.T) {
+	sample.Mark(t)
 	t.Parallel()
 	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
 	project, err := filepath.Abs("testdata/research")
@@ -129,6 +134,7 @@ func TestRunModule(t *testing.T) {
 
 // TestRunFindsScripts: each of these scripts starts, and ends without training.
 func TestRunFindsScripts(t *testing.T) {
+	sample.Mark(t)
 	t.Parallel()
 	r := newScriptRun(t, pythontest.Torch(t))
 	folder := t.TempDir()
@@ -323,6 +329,7 @@ func TestScriptWithGatheringWarnsTwice(t *testing.T) {
 
 func TestDerivedJobNamesABatchThatIgnoresTheWorldSize(t *testing.T) {
 	slowtest.Mark(t)
+	sample.Mark(t)
 	file := filepath.Join(t.TempDir(), "train.py")
 	noError(t, os.WriteFile(file, []byte(`import os, torch
 from lightning.pytorch import LightningModule, Trainer

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	runner "github.com/ringleader-dev/ringleader/cluster/local"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -118,7 +119,7 @@ func TestSignalInEachPhase(t *testing.T) {
 		_, r := runLocal(t, file, inOrder)
 		want[file] = r.StateDigest
 	}
-	for name, c := range map[string]struct {
+	for name, c := range sample.Map(t, 3, map[string]struct {
 		file, point, flags string
 		signal             syscall.Signal // default: SIGTERM
 		goesOn             bool           // the program ends its wait after the signal
@@ -132,7 +133,7 @@ func TestSignalInEachPhase(t *testing.T) {
 		"the last evaluation, KILL": {file: own, point: "evaluate 11", signal: syscall.SIGKILL, stored: 11},
 		"storing a checkpoint":      {file: job, point: "evaluate 8", flags: "--fault=fail:store@7:2s", stored: 8},
 		"a join":                    {file: own, point: "gradient 7", flags: "--fault=join:worker@7", goesOn: true, stored: 7},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			listener, err := net.Listen("tcp", "127.0.0.1:0")
 			noError(t, err)

@@ -3,16 +3,19 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -215,17 +218,26 @@ func TestJobKeepsItsFiles(t *testing.T) {
 		"rename":        "for f in $(git ls-files); do mv $f $(dirname $f)/old_$(basename $f); done",
 		"move":          "mv ../study ../elsewhere",
 	}
-	for way, train := range ways {
-		for name, script := range disturbances {
-			for _, when := range []string{"waits", "trains", "ended"} {
-				t.Run(way+"/"+name+"/"+when, func(t *testing.T) {
-					t.Parallel()
-					s := newStudy(t)
-					if got := train(s, when, func() { s.runShell(script) }); got != calm {
-						t.Errorf("got %+v\nexpected %+v", got, calm)
-					}
-				})
+	var occasions [][2]string
+	for _, way := range slices.Sorted(maps.Keys(ways)) {
+		for _, when := range []string{"waits", "trains", "ended"} {
+			occasions = append(occasions, [2]string{way, when})
+		}
+	}
+	for i, name := range slices.Sorted(maps.Keys(disturbances)) {
+		for j, occasion := range occasions {
+			// A sample has each disturbance once, and each at another occasion.
+			if seed := sample.Seed(); seed != 0 && j != (i+seed)%len(occasions) {
+				continue
 			}
+			way, when := occasion[0], occasion[1]
+			t.Run(way+"/"+name+"/"+when, func(t *testing.T) {
+				t.Parallel()
+				s := newStudy(t)
+				if got := ways[way](s, when, func() { s.runShell(disturbances[name]) }); got != calm {
+					t.Errorf("got %+v\nexpected %+v", got, calm)
+				}
+			})
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
 )
 
@@ -79,6 +80,7 @@ func TestUpdateOnDevice(t *testing.T) {
 
 // TestStrictDeviceRefuses: a tensor of the host is moved. A write that misses the GPU fails.
 func TestStrictDeviceRefuses(t *testing.T) {
+	sample.Mark(t)
 	t.Parallel()
 	device, job := writeStrictJob(t, `MEAN = torch.zeros(8, 1, 1)
 def loss(model, batch, step):

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -97,7 +98,7 @@ func TestJobGetsWhatUVRunGives(t *testing.T) {
 	willing.startWorker("second", "cpu")
 	setSecret(t, "UV_INDEX_CORP_PASSWORD", indexPassword, d.flags...)
 
-	for _, p := range uvProjects {
+	for _, p := range sample.Slice(t, len(uvProjects)/2, uvProjects) {
 		t.Run(p.name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "study")
 			noError(t, os.Mkdir(dir, 0o755))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -45,7 +46,8 @@ func TestDisasters(t *testing.T) {
 			expected[kind.name] = s.awaitResult(s.submit(kind, nil))
 		}
 	})
-	for seed := range *disasterSequences {
+	for i := range *disasterSequences {
+		seed := sample.Seed() + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			testSite(t, func(s *site) {
 				s.playSequence(rand.New(rand.NewPCG(uint64(seed), 0)))

@@ -12,12 +12,16 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker"
 )
 
 var cutEvery = flag.Int("cut-every", 0, "TestEveryCut cuts each link at every n-th write; 0 skips the test")
+
+// chooseFirstCut returns the first write of a search. Neighbouring searches cut at different writes.
+func chooseFirstCut(search int) int { return (search + sample.Seed()) % *cutEvery }
 
 // cutJob is short, since the search trains it thousands of times.
 var cutJob = []string{"what.steps=4", "what.shards=4", "how.checkpoint.every=2", "how.workers.max=4"}
@@ -106,7 +110,7 @@ func TestEveryCut(t *testing.T) {
 			for _, f := range []flip{flipBetweenSteps, flipInStep, flipInLastUpdate} {
 				for i := range 2 * workers {
 					x := cut{workers, f, i / 2, i%2 == 1, then, 0, 0}
-					t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, searches%*cutEvery, *cutEvery, true) })
+					t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, chooseFirstCut(searches), *cutEvery, true) })
 					searches++
 				}
 			}
@@ -126,7 +130,7 @@ func TestEveryCutInLevels(t *testing.T) {
 	for _, f := range []flip{flipInStep, flipInLastUpdate} {
 		for _, link := range [][2]int{{0, 1}, {1, 1}, {1, 3}, {0, 2}, {1, 2}} {
 			x := cut{4, f, link[0], searches%2 == 1, nothingElse, link[1], 0}
-			t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, searches%*cutEvery, *cutEvery, true) })
+			t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, chooseFirstCut(searches), *cutEvery, true) })
 			searches++
 		}
 	}
@@ -148,7 +152,7 @@ func TestEveryCutInOnePass(t *testing.T) {
 		{4, flipInLastUpdate, 0, true, nothingElse, 2, 2},
 	} {
 		want := undisturbedDigest(t, x.settings()...)
-		t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, i%*cutEvery, *cutEvery, true) })
+		t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, chooseFirstCut(i), *cutEvery, true) })
 	}
 	t.Logf("%d jobs; %s", jobs, sentOnMachines.checkOnePass(t))
 }
@@ -168,7 +172,7 @@ func TestEveryCutWithExact24(t *testing.T) {
 		{4, flipInLastUpdate, 1, false, nothingElse, 3, 0},
 		{4, flipInLastUpdate, 1, false, nothingElse, 2, 2},
 	} {
-		t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, i%*cutEvery, *cutEvery, true, exact24...) })
+		t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, chooseFirstCut(i), *cutEvery, true, exact24...) })
 	}
 	t.Logf("%d jobs; %s", jobs, sentOnMachines.check(t))
 }

@@ -9,7 +9,8 @@
 // TestRecordedVersions opens each archive, continues its unfinished runs and jobs, and compares the
 // results with the record. It skips the parts that an archive lacks. It passes on any processor:
 // in a different numerics class, it compares digests only for programs whose arithmetic is the same
-// everywhere, and the weights of the others within a tolerance.
+// everywhere, and the weights of the others within a tolerance. With a SAMPLE_SEED, as in make
+// test-all, it continues only the oldest archive, the newest and one that it draws.
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //

@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -133,7 +134,7 @@ func (s *site) sweepReads(proxy *faultyS3, line string) {
 		for _, how := range failures {
 			planned++
 			isOutline := file == checkpoints.OutlineName && how == deniedAlways // in every sample
-			if planned%*failEvery != 0 && !isOutline || how == truncated && r.method == http.MethodHead {
+			if (planned+sample.Seed())%*failEvery != 0 && !isOutline || how == truncated && r.method == http.MethodHead {
 				continue
 			}
 			tried++

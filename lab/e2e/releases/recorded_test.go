@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -19,10 +20,13 @@ import (
 var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4", "277d312f", "8826288f", "d5c13a5f"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
-// bits, and its answers have all that those of the release had.
+// bits, and its answers have all that those of the release had. A sample trains only on the
+// oldest archive, the newest and one more, and opens the others.
 func TestRecordedVersions(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
+	newest := len(recorded) - 1
+	trained := slices.Concat(recorded[:1], sample.Slice(t, 1, recorded[1:newest]), recorded[newest:])
 	for _, version := range recorded {
 		run := func(name string, python func(*testing.T) string, test func(s *site, r *record, python string)) {
 			t.Run(version+"/"+name, func(t *testing.T) {
@@ -32,11 +36,15 @@ func TestRecordedVersions(t *testing.T) {
 				test(s, r, python(t))
 			})
 		}
+		if !slices.Contains(trained, version) {
+			run("opened", pythontest.NumPy, func(s *site, r *record, _ string) {
+				s.verifyRuns(r)
+				s.openCluster(r)
+			})
+			continue
+		}
 		run("runs", pythontest.NumPy, func(s *site, r *record, _ string) {
-			for dir, digest := range r.Digests {
-				s.runCommand("checkpoint verify --all", dir)
-				s.checkDigest(dir, digest)
-			}
+			s.verifyRuns(r)
 			for name := range planeJobs {
 				s.checkResumed(r, name, true) // all machines agree on plane.py
 			}
@@ -90,15 +98,28 @@ func TestRecordedVersions(t *testing.T) {
 			s.checkSequel(r, "features")
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
-			s.runCommand("coordinator restore backup --data-dir restored")
-			s.startCoordinator()
-			s.checkAnswers(r)
+			s.openCluster(r)
 			s.finishJobs(r, s.describeClass(python) == r.Class)
 			s.checkSequel(r, "restored")
 			s.checkSequel(r, "stored")
 			s.checkSequel(r, "moved")
 		})
 	}
+}
+
+// verifyRuns reads all checkpoints of the recorded runs.
+func (s *site) verifyRuns(r *record) {
+	for dir, digest := range r.Digests {
+		s.runCommand("checkpoint verify --all", dir)
+		s.checkDigest(dir, digest)
+	}
+}
+
+// openCluster restores the backup, starts a coordinator on the recorded log, and checks its answers.
+func (s *site) openCluster(r *record) {
+	s.runCommand("coordinator restore backup --data-dir restored")
+	s.startCoordinator()
+	s.checkAnswers(r)
 }
 
 // checkResumed finishes the run that the release has left halfway, and compares it with the

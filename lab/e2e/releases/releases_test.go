@@ -29,6 +29,9 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		if code != 0 && goleak.Find() == nil {
+			fmt.Println("no goroutine has leaked") // so .ci/ledger.py repeats only the failed tests
+		}
 		_ = os.RemoveAll(buildDir) // it is a temporary folder, or empty
 		os.Exit(code)
 	}))

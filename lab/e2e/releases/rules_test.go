@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/s3/miniotest"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -27,7 +28,8 @@ var sequences = flag.Uint64("sequences", 2, "number of sequences that TestRulesO
 func TestRulesOfRuns(t *testing.T) {
 	slowtest.Mark(t)
 	shared := newRuleFixtures(t)
-	for seed := range *sequences {
+	for i := range *sequences {
+		seed := uint64(sample.Seed()) + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := runmodel.Draw(seed)
 			storeURL := filepath.Join(t.TempDir(), "store")

@@ -2,6 +2,7 @@
 
 A job agrees with the library's own trainer, or names the hook. By default the test takes one effect
 for each hook. HOOKS=all takes all (make test-trainers), and HOOKS=TEXT the rows whose names have it.
+With HOOKS=all, SAMPLE_EVERY=4 draws a quarter of the rows with SAMPLE_SEED.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import importlib
 import inspect
 import logging
 import os
+import random
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -27,6 +29,7 @@ pytestmark = pytest.mark.filterwarnings("ignore")
 
 PACKAGE = os.environ.get("LIGHTNING", "lightning.pytorch")
 CHOSEN = os.environ.get("HOOKS", "")
+SEED, EVERY = os.environ.get("SAMPLE_SEED", "0"), int(os.environ.get("SAMPLE_EVERY", "1"))
 
 NETWORK = """
 import torch
@@ -300,7 +303,11 @@ def count_verdicts(rows: Iterator[tuple[str, bool, Callable[[], tuple[str, str]]
     """A row has its name, whether it must agree, and its judge."""
     counts: collections.Counter[str] = collections.Counter()
     faults = []
-    for name, must_agree, judge in rows:
+    table = list(rows)
+    if CHOSEN == "all" and EVERY > 1:
+        drawn = random.Random(SEED).sample(range(len(table)), -(-len(table) // EVERY))
+        table = [table[place] for place in sorted(drawn)]
+    for name, must_agree, judge in table:
         if CHOSEN == "all" or any(part in name for part in CHOSEN.split(",")):
             verdict, said = judge()
             counts[verdict] += 1
