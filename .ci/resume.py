@@ -104,6 +104,16 @@ def select_packages(patterns: list[str], files: set[str]) -> set[str]:
     }
 
 
+def select_embedded(selected: set[str], files: set[str]) -> set[str]:
+    """Returns the files that the selected packages embed. A folder would silently lack them."""
+    folders = sorted({f"./{Path(file).parent}" for file in selected if file.endswith(".go")})
+    if not folders:
+        return set()
+    template = "{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}"
+    listed = read_output("go", "list", "-e", "-f", template, *folders).splitlines()
+    return files & {os.path.relpath(file) for file in listed if file}
+
+
 def select_files(words: list[str], files: set[str]) -> set[str]:
     """Returns the files that the words of a line in .ci/inputs stand for."""
     packages = [word for word in words if word.startswith("./")]
@@ -118,7 +128,7 @@ def select_files(words: list[str], files: set[str]) -> set[str]:
             sys.exit(f"read .ci/inputs: {word} matches no file")
         if word not in packages:
             selected |= matches
-    return selected
+    return selected | select_embedded(selected, files)
 
 
 def find_inputs(suite: str, files: set[str]) -> tuple[set[str], set[str]]:

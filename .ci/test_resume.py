@@ -147,7 +147,8 @@ def test_packages_bring_what_they_import(tmp_path: Path, monkeypatch: pytest.Mon
         "a/a_test.go": 'package a_test; import _ "m/b"',
         "b/b.go": "package b",
         "b/gpu.go": '//go:build cuda\n\npackage b; import _ "m/c"',
-        "c/c.go": "package c",
+        "c/c.go": 'package c\nimport "embed"\n//go:embed static\nvar Static embed.FS',
+        "c/static/README.md": "",
     }
     files = needed | {"go.mod": "module m", "b/b_test.go": "package b", "d/d.go": "package d"}
     for name, text in files.items():
