@@ -19,7 +19,7 @@ func IsNamed(storeURL string) bool {
 // checkpoint. The request lists the checkpoints of earlier submissions in the job's store, so that
 // the job's retention also counts them.
 func NewSubmission(
-	ctx context.Context, opener open.Opener, spec job.Spec, resumed open.Resume,
+	ctx context.Context, stores open.Stores, spec job.Spec, resumed open.Resume,
 ) (*rpcpb.SubmitJobRequest, error) {
 	canonical, err := job.Canonical(spec)
 	if err != nil {
@@ -30,7 +30,7 @@ func NewSubmission(
 		return r, nil
 	}
 	r.StorePlace = open.FindPlace(spec.How.Store)
-	for _, c := range opener.FindEarlier(ctx, spec, resumed) {
+	for _, c := range stores.FindEarlier(ctx, spec, resumed) {
 		r.Earlier = append(r.Earlier, &rpcpb.CheckpointInfo{Step: int64(c.Step), Directory: c.Dir})
 	}
 	return r, nil

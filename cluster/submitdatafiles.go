@@ -28,7 +28,7 @@ func (s *Submitter) warnOfDataFiles(ctx context.Context, cl *client.Client, j *r
 		relayed.Close()
 	}
 	if len(recorded) == 0 && spec.How.Store != "" { // the coordinators do not reach every store
-		if store, _, err := s.Opener.OpenRun(ctx, spec.How.Store); err == nil {
+		if store, _, err := s.opener().Stores.OpenRun(ctx, spec.How.Store); err == nil {
 			recorded = readDataFiles(ctx, store, j)
 			store.Close()
 		}

@@ -108,7 +108,7 @@ func (s *Submitter) findPresent(ctx context.Context, from *source) string {
 	if from.job != "" {
 		return client.FindCheckpoint(s.findJob(ctx, from.job), -1).GetDirectory()
 	}
-	c, err := s.Opener.PeekCheckpoint(ctx, from.run)
+	c, err := s.opener().Stores.PeekCheckpoint(ctx, from.run)
 	if err != nil {
 		return ""
 	}

@@ -26,7 +26,7 @@ func (s *Submitter) readJob(ctx context.Context, file, key string, set []string)
 		if spec.How.Store = open.FindAssignedStore(set); spec.NameStore(key, job.StoreID) == nil && IsNamed(spec.How.Store) {
 			r.Store = spec.How.Store
 		}
-		spec, files, notes, err = s.Opener.ReadStoredRun(ctx, set, r)
+		spec, files, notes, err = s.opener().ReadStoredRun(ctx, set, r)
 		if err == nil && !slices.ContainsFunc(set, func(a string) bool { return strings.HasPrefix(a, "how.queue=") }) {
 			spec.How.Queue = s.followQueue(ctx, spec.How.Queue, key)
 		}
@@ -59,7 +59,7 @@ func (s *Submitter) followQueue(ctx context.Context, stored, key string) string 
 
 // readClaimant returns the id of the job that has claimed the store of Resume, or an empty text.
 func (s *Submitter) readClaimant(ctx context.Context) string {
-	store, _, err := s.Opener.OpenRun(ctx, s.Resume)
+	store, _, err := s.opener().Stores.OpenRun(ctx, s.Resume)
 	if err != nil {
 		return ""
 	}
@@ -85,7 +85,7 @@ func (s *Submitter) adoptProject(ctx context.Context, program *job.Program) erro
 	}
 	folder, name := path.Split(program.Archive)
 	url, err := cl.StoreProject(ctx, strings.TrimSuffix(name, path.Ext(name)), func() ([]byte, error) {
-		if store, err := s.Opener.OpenStore(ctx, folder); err == nil {
+		if store, err := s.opener().Stores.OpenStore(ctx, folder); err == nil {
 			defer store.Close()
 			if content, err := checkpoints.ReadObject(ctx, store, name, project.MaxArchive); err == nil {
 				return content, nil

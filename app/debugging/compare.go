@@ -86,7 +86,7 @@ func (s *Session) CompareWithTrainer(ctx context.Context) error {
 		return err
 	}
 	o, debug := program.OptionsOf(s.Job), s.Debug
-	o.Environment, o.Device, o.Debug, o.OpenStore = s.Opener.Environment, s.Job.How.Device, &debug, s.Opener.OpenStore
+	o.Environment, o.Device, o.Debug, o.OpenStore = s.Opener.Environment, s.Job.How.Device, &debug, s.Opener.Stores.OpenStore
 	if o.Secrets, err = job.ReadSecrets(s.Job.How.Secrets, o.Environment); err != nil {
 		return err
 	}

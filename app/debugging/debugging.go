@@ -47,10 +47,10 @@ type Session struct {
 
 // BeginAt makes the session begin at the checkpoint of a run. The caller calls end at last.
 func (s *Session) BeginAt(ctx context.Context, runURL string) (end func(), err error) {
-	if s.from, err = s.Opener.LoadCheckpointWithJob(ctx, runURL, s.Notes); err != nil {
+	if s.from, err = s.Opener.Stores.LoadCheckpointWithJob(ctx, runURL, s.Notes); err != nil {
 		return nil, err
 	}
-	store, dir, err := s.Opener.OpenRun(ctx, s.from.URL)
+	store, dir, err := s.Opener.Stores.OpenRun(ctx, s.from.URL)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (s *Session) withTrainer(ctx context.Context, spec job.Spec, debug program.
 	}
 	t := &trainer{class: dev.Class()}
 	host := training.Host{
-		OpenStore: s.Opener.OpenStore, UseStore: s.useStore, Log: log, Secrets: secrets, Note: s.note,
+		OpenStore: s.Opener.Stores.OpenStore, UseStore: s.useStore, Log: log, Secrets: secrets, Note: s.note,
 		HostProbe: s.hostProbe, Files: s.files,
 	}
 	if t.source, err = o.Open(ctx, spec, host); err != nil {

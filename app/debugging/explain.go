@@ -112,7 +112,7 @@ func (s *Session) beginBefore(ctx context.Context, run *open.Replayable, recorde
 		if f.Step >= step {
 			continue
 		}
-		c, err := s.Opener.LoadCheckpointWithJob(ctx, open.JoinURL(run.Store.URL(), f.Dir), s.Notes)
+		c, err := s.Opener.Stores.LoadCheckpointWithJob(ctx, open.JoinURL(run.Store.URL(), f.Dir), s.Notes)
 		if checkpoints.IsDamage(err) {
 			s.note(fmt.Sprintf("skipping %s: %v", f.Dir, err))
 			continue

@@ -27,7 +27,7 @@ import (
 // checkSaveTarget refuses a place that is in use, where one more checkpoint could change what a
 // name means.
 func (s *Session) checkSaveTarget(ctx context.Context, q Question) error {
-	store, err := s.Opener.OpenStore(ctx, q.Save)
+	store, err := s.Opener.Stores.OpenStore(ctx, q.Save)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (s *Session) checkSaveTarget(ctx context.Context, q Question) error {
 // saveState writes a state as a checkpoint that needs nothing from the run's store, and returns its
 // URL. The trainer must still be open, because it supplies the frozen tensors.
 func (s *Session) saveState(ctx context.Context, t *trainer, q Question, st *checkpoints.State) (string, error) {
-	store, err := s.Opener.OpenStore(ctx, q.Save)
+	store, err := s.Opener.Stores.OpenStore(ctx, q.Save)
 	if err != nil {
 		return "", err
 	}

@@ -8,33 +8,33 @@ import (
 )
 
 // ChooseCorrections returns the corrections with which a program is opened. A program that has run
-// before keeps those that it had: in one of runs, or in o.Predecessors. The runs may be empty or
-// missing. An edited fork takes job.SetupSeed from o.Resumed, which is then one of the runs.
-func (o Opener) ChooseCorrections(ctx context.Context, p job.Program, runs ...string) (job.Corrections, error) {
+// before keeps those that it had: in one of runs, or in h.Predecessors. The runs may be empty or
+// missing. An edited fork takes job.SetupSeed from h.Resumed, which is then one of the runs.
+func (h History) ChooseCorrections(ctx context.Context, stores Stores, p job.Program, runs ...string) (job.Corrections, error) {
 	if isOpened := p.Numerics != ""; isOpened {
 		return p.Corrections, nil
 	}
 	// A fork that changes a setting must still hold out the examples that its source did.
-	isSame := func(was job.Program) bool { return was.Source == p.Source && (was.Config == p.Config || o.Forks) }
+	isSame := func(was job.Program) bool { return was.Source == p.Source && (was.Config == p.Config || h.Forks) }
 	chosen := job.AllCorrections
 	for _, run := range runs {
 		if run == "" {
 			continue
 		}
-		was, err := o.readEarlierJob(ctx, run)
+		was, err := h.readEarlierJob(ctx, stores, run)
 		if err != nil {
 			return "", err
 		}
 		if isSame(was.Program) {
 			return was.Program.Corrections, nil
 		}
-		isSource := o.Forks && run == o.Resumed && was.HasProgram()
+		isSource := h.Forks && run == h.Resumed && was.HasProgram()
 		if isSource && !was.Program.Corrections.Has(job.SetupSeed) {
 			chosen = chosen.Without(job.SetupSeed)
 		}
 	}
-	if i := slices.IndexFunc(o.Predecessors, isSame); i >= 0 {
-		return o.Predecessors[i].Corrections, nil
+	if i := slices.IndexFunc(h.Predecessors, isSame); i >= 0 {
+		return h.Predecessors[i].Corrections, nil
 	}
 	return chosen, nil
 }

@@ -13,18 +13,18 @@ func TestAProgramKeepsItsCorrections(t *testing.T) {
 	earlier := []job.Program{{Source: fresh.Source, Config: fresh.Config, Corrections: job.SetupSeed}}
 	retuned := job.Program{Source: fresh.Source, Config: `{"rate":2}`}
 	for name, c := range map[string]struct {
-		opener   Opener
+		history  History
 		program  job.Program
 		expected job.Corrections
 	}{
-		"a new run":             {Opener{}, fresh, job.AllCorrections},
-		"an opened job":         {Opener{}, job.Program{Numerics: "python"}, ""},
-		"a continued run":       {Opener{Predecessors: earlier}, fresh, job.SetupSeed},
-		"an edited file":        {Opener{Predecessors: earlier}, job.Program{Source: "edited", Config: fresh.Config}, job.AllCorrections},
-		"other settings":        {Opener{Predecessors: earlier}, retuned, job.AllCorrections},
-		"a fork that is tuning": {Opener{Predecessors: earlier, Forks: true}, retuned, job.SetupSeed},
+		"a new run":             {History{}, fresh, job.AllCorrections},
+		"an opened job":         {History{}, job.Program{Numerics: "python"}, ""},
+		"a continued run":       {History{Predecessors: earlier}, fresh, job.SetupSeed},
+		"an edited file":        {History{Predecessors: earlier}, job.Program{Source: "edited", Config: fresh.Config}, job.AllCorrections},
+		"other settings":        {History{Predecessors: earlier}, retuned, job.AllCorrections},
+		"a fork that is tuning": {History{Predecessors: earlier, Forks: true}, retuned, job.SetupSeed},
 	} {
-		chosen, err := c.opener.ChooseCorrections(t.Context(), c.program)
+		chosen, err := c.history.ChooseCorrections(t.Context(), Stores{}, c.program)
 		noError(t, err)
 		if chosen != c.expected {
 			t.Errorf("%s: corrections %q, expected %q", name, chosen, c.expected)
@@ -43,17 +43,15 @@ func TestAnEditedForkSplitsLikeItsSource(t *testing.T) {
 		text, err := job.Canonical(spec)
 		noError(t, err)
 		source := t.TempDir()
-		store, err := opener.OpenStore(t.Context(), source)
+		store, err := opener.Stores.OpenStore(t.Context(), source)
 		noError(t, err)
 		defer store.Close()
 		params := []checkpoints.Tensor{{Name: "a", Shape: []int{1}, Data: []float32{1}}}
 		_, err = checkpoints.Write(t.Context(), store, "", checkpoints.Start(spec.What.Digest(), params), text, checkpoints.Manifest{})
 		noError(t, err)
 
-		forking := opener
-		forking.Resumed = source
-		forking.Forks = true
-		chosen, err := forking.ChooseCorrections(t.Context(), job.Program{Source: "edited"}, source)
+		forking := History{Resumed: source, Forks: true}
+		chosen, err := forking.ChooseCorrections(t.Context(), opener.Stores, job.Program{Source: "edited"}, source)
 		if err != nil || chosen != expected {
 			t.Errorf("a source with %q gives %q, expected %q (%v)", recorded, chosen, expected, err)
 		}

@@ -30,7 +30,7 @@ func (o Opener) DataCache() string {
 
 // openDataSource opens the store of a data set, and a directory for its decoded files.
 func (o Opener) openDataSource(ctx context.Context, dataURL string) (_ dataset.Source, cache string, release func() error, err error) {
-	store, err := o.OpenStore(ctx, dataURL)
+	store, err := o.Stores.OpenStore(ctx, dataURL)
 	if err != nil {
 		return nil, "", nil, err
 	}
@@ -74,7 +74,7 @@ func (o Opener) OpenAllData(ctx context.Context, dataURL string) (*dataset.Datas
 
 // ReadDataMeta reads the description of a data set.
 func (o Opener) ReadDataMeta(ctx context.Context, dataURL string) (dataset.Meta, error) {
-	store, err := o.OpenStore(ctx, dataURL)
+	store, err := o.Stores.OpenStore(ctx, dataURL)
 	if err != nil {
 		return dataset.Meta{}, err
 	}
@@ -93,19 +93,6 @@ func explainDataError(field, dataURL string, err error) error {
 		err = fmt.Errorf("no data set is there: %s %w", dataset.MetaName, checkpoints.ErrNotExist)
 	}
 	return WithStoreCode(fmt.Errorf("%s %s: %w", field, dataURL, err))
-}
-
-// LoadJob reads a job file, overrides its fields with set (as in --set), and calls PinData.
-func (o Opener) LoadJob(ctx context.Context, path string, set []string) (job.Spec, training.Trainable, error) {
-	spec, former, err := ReadJob(path, set)
-	if err != nil {
-		return job.Spec{}, nil, err
-	}
-	m, err := o.PinData(ctx, &spec)
-	if err != nil {
-		return job.Spec{}, nil, fmt.Errorf("job file %s: %w", path, err)
-	}
-	return spec, notedModel{m, former}, nil
 }
 
 // ReadJob reads a job file and the text of its program, and overrides fields with set. It needs
@@ -158,34 +145,9 @@ type notedModel struct {
 // Notes returns the notes about the job file, then those of the model.
 func (m notedModel) Notes() []string { return append(slices.Clip(m.former), m.Trainable.Notes()...) }
 
-// PinData checks a job against its data set, stores the digests of the data set and of what.start
-// in the job, and returns the job's model.
-func (o Opener) PinData(ctx context.Context, spec *job.Spec) (training.Trainable, error) {
-	pin := o.pinDataSet
-	if o.pinModel != nil {
-		pin = o.pinModel
-	} else if spec.What.HasProgram() {
-		pin = o.pinProgram
-	}
-	m, err := pin(ctx, spec)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := training.NewOptimizer(spec.What.Optimizer, m.Tensors()); err != nil {
-		return nil, exitcode.With(exitcode.Input, err)
-	}
-	notes, err := o.chooseStart(ctx, &spec.What, m)
-	if err != nil {
-		return nil, err
-	} else if notes != nil {
-		m = notedModel{m, notes}
-	}
-	return m, nil
-}
-
 // pinDataSet is PinData for a job with one of Ringleader's networks.
 func (o Opener) pinDataSet(ctx context.Context, spec *job.Spec) (training.Trainable, error) {
-	store, err := o.OpenStore(ctx, spec.What.Data)
+	store, err := o.Stores.OpenStore(ctx, spec.What.Data)
 	if err != nil {
 		return nil, fmt.Errorf("what.data: %w", err)
 	}

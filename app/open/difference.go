@@ -12,8 +12,8 @@ import (
 
 // describeDifference names the fields of "what" in which a job differs from that of a checkpoint,
 // as " (what.seed differs)". It returns nothing if it cannot tell.
-func (o Opener) describeDifference(ctx context.Context, now job.What, c *Checkpoint) string {
-	if o.readJob(ctx, c) != nil {
+func (s Stores) describeDifference(ctx context.Context, now job.What, c *Checkpoint) string {
+	if s.readJob(ctx, c) != nil {
 		return ""
 	}
 	return jobview.Describe(now, c.Job.What)
@@ -21,9 +21,9 @@ func (o Opener) describeDifference(ctx context.Context, now job.What, c *Checkpo
 
 // compareProgram refuses to continue a program whose files or examples are not those of the
 // checkpoint's job. The job digest covers only the program's own file, and 64 examples.
-func (o Opener) compareProgram(ctx context.Context, now job.Program, c *Checkpoint) error {
+func (st Starter) compareProgram(ctx context.Context, now job.Program, c *Checkpoint) error {
 	const orFork = "or --fork and a how.store or --dir without checkpoints"
-	if now.File == "" || o.readJob(ctx, c) != nil {
+	if now.File == "" || st.Opener.Stores.readJob(ctx, c) != nil {
 		return nil
 	}
 	if edited := jobview.NameEdited(now, c.Job.What.Program); edited != "" {
@@ -45,8 +45,8 @@ func (o Opener) compareProgram(ctx context.Context, now job.Program, c *Checkpoi
 
 // compareStream refuses to continue a stream whose positions would mean other examples in this job.
 // That holds for a fork too, unless it has epochs: then it has positions of its own.
-func (o Opener) compareStream(ctx context.Context, now job.What, c *Checkpoint, fork bool) error {
-	if !now.Program.Stream || fork && now.Epochs > 0 || c.Manifest.Step == 0 || o.readJob(ctx, c) != nil || !c.Job.What.Program.Stream {
+func (st Starter) compareStream(ctx context.Context, now job.What, c *Checkpoint, fork bool) error {
+	if !now.Program.Stream || fork && now.Epochs > 0 || c.Manifest.Step == 0 || st.Opener.Stores.readJob(ctx, c) != nil || !c.Job.What.Program.Stream {
 		return nil
 	}
 	if field := program.NameStreamChange(&c.Job.What, &now); field != "" {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runmodel"
@@ -29,7 +30,7 @@ func (w *world) sweepStart(c runmodel.Command, in runmodel.Inputs) {
 	choose := func() (choice, said string) {
 		o, spec, request := w.describe(c, in)
 		var warnings strings.Builder
-		m, start, err := o.OpenAtStart(w.t.Context(), &spec, request, &warnings)
+		m, start, err := open.Starter{Opener: o}.OpenAtStart(w.t.Context(), &spec, request, &warnings)
 		if err != nil {
 			return "refused", err.Error()
 		}

@@ -11,12 +11,12 @@ import (
 )
 
 // warnOfFork says what a fork loses of its source: its place in the data, and its best checkpoint.
-func (o Opener) warnOfFork(ctx context.Context, w job.What, source *Checkpoint) []string {
+func (st Starter) warnOfFork(ctx context.Context, w job.What, source *Checkpoint) []string {
 	warnings := program.WarnOfForkOrder(ctx, source.Job.What, w, source.Manifest.Step)
 	if source.Job.Metric() == (job.Best{}) {
 		return warnings
 	}
-	run, err := o.FindRun(ctx, source.URL, nil)
+	run, err := st.Opener.Stores.FindRun(ctx, source.URL, nil)
 	if err != nil {
 		return warnings
 	}

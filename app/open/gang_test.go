@@ -120,7 +120,7 @@ func (g *gang) loadState() *checkpoints.State {
 	st := newState(g.spec.What.Digest(), ringleader.Step(j.ResumeStep), 0)
 	for _, url := range []string{j.ResumeUrl, g.spec.What.Start.From} {
 		if url != "" {
-			c, err := g.opener.LoadCheckpoint(g.t.Context(), url, io.Discard)
+			c, err := g.opener.Stores.LoadCheckpoint(g.t.Context(), url, io.Discard)
 			must(g.t, err)
 			return newState(st.Job, st.Step, weightOf(c.State))
 		}

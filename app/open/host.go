@@ -11,12 +11,12 @@ import (
 
 // BlameHost completes the refusal of an opened job if this machine's CPU may be why the job differs
 // from that of one of runs. The refusal and the program may be nil.
-func (o Opener) BlameHost(ctx context.Context, refusal error, w job.What, opened *program.Description, runs ...string) error {
+func (s Stores) BlameHost(ctx context.Context, refusal error, w job.What, opened *program.Description, runs ...string) error {
 	if refusal == nil {
 		return nil
 	}
 	for _, run := range runs {
-		if cause := o.explainOtherData(ctx, w, opened, run); cause != "" {
+		if cause := s.explainOtherData(ctx, w, opened, run); cause != "" {
 			return fmt.Errorf("%w. %s", refusal, cause)
 		}
 	}
@@ -25,26 +25,26 @@ func (o Opener) BlameHost(ctx context.Context, refusal error, w job.What, opened
 
 // blameHostAtStart is BlameHost for the outcome of followRule. A difference that shows only in the
 // data sample is no error there, but begins a new run.
-func (o Opener) blameHostAtStart(ctx context.Context, start Start, refusal error, w job.What, opened *program.Description, s *survey) (Start, error) {
+func (st Starter) blameHostAtStart(ctx context.Context, start Start, refusal error, w job.What, opened *program.Description, s *survey) (Start, error) {
 	own := ""
 	if candidates := s.listOwn(w); len(candidates) > 0 {
 		own = candidates[0].url
 	}
 	if refusal == nil && !start.Continues {
-		if cause := o.explainOtherData(ctx, w, opened, own); cause != "" {
+		if cause := st.Opener.Stores.explainOtherData(ctx, w, opened, own); cause != "" {
 			start.Warnings = append(start.Warnings, "the job's data differs from that of the run in its store. "+cause)
 		}
 	}
-	return start, o.BlameHost(ctx, refusal, w, opened, own, s.Resume)
+	return start, st.Opener.Stores.BlameHost(ctx, refusal, w, opened, own, s.Resume)
 }
 
 // explainOtherData returns advice if a job and a run differ only in what their different CPUs have
 // computed, or "".
-func (o Opener) explainOtherData(ctx context.Context, w job.What, opened *program.Description, run string) string {
+func (s Stores) explainOtherData(ctx context.Context, w job.What, opened *program.Description, run string) string {
 	if opened == nil || run == "" {
 		return ""
 	}
-	c, err := o.PeekCheckpoint(ctx, run)
+	c, err := s.PeekCheckpoint(ctx, run)
 	if err != nil {
 		return ""
 	}

@@ -51,7 +51,7 @@ func (o Opener) findInputs(ctx context.Context, c *Checkpoint) (*dataset.Inputs,
 	if recordsInputs(c) {
 		return dataset.ParseInputs(c.Manifest.Inputs)
 	}
-	if c.Job.What.Data == "" && (c.Manifest == nil || o.readJob(ctx, c) != nil) {
+	if c.Job.What.Data == "" && (c.Manifest == nil || o.Stores.readJob(ctx, c) != nil) {
 		return nil, nil // Go programs may store any JSON as their job
 	}
 	return o.RecoverInputs(ctx, c.Job.What), nil

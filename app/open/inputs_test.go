@@ -46,7 +46,7 @@ func TestStartsAndForksCheckInputs(t *testing.T) {
 		noError(t, err)
 		text, err := job.Canonical(spec)
 		noError(t, err)
-		store, err := opener.OpenStore(t.Context(), t.TempDir())
+		store, err := opener.Stores.OpenStore(t.Context(), t.TempDir())
 		noError(t, err)
 		defer store.Close()
 		_, err = checkpoints.Write(t.Context(), store, "", checkpoints.Start(spec.What.Digest(), params), text, checkpoints.Manifest{Inputs: inputs})
@@ -59,7 +59,7 @@ func TestStartsAndForksCheckInputs(t *testing.T) {
 		}
 		next := spec
 		next.What.Steps = 20
-		_, err = opener.FindResume(t.Context(), next, store.URL(), true, io.Discard)
+		_, err = (Starter{Opener: opener}).FindResume(t.Context(), next, store.URL(), true, io.Discard)
 		check("fork", err, c.fork)
 		next.What.Start.From = store.URL()
 		_, err = opener.PinData(t.Context(), &next)

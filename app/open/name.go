@@ -12,24 +12,16 @@ import (
 )
 
 // Names returns the resolver behind all methods that take the name of a run.
-func (o Opener) Names() runstore.Resolver {
-	return runstore.Resolver{OpenStore: o.OpenStore, IsRelayed: o.isRelayed, Follower: o.follower}
+func (s Stores) Names() runstore.Resolver {
+	return runstore.Resolver{OpenStore: s.OpenStore, IsRelayed: s.isRelayed, Follower: s.follower}
 }
 
-// Following returns an opener for one goroutine that reads one name again and again, as a server
+// Following returns stores for one goroutine that reads one name again and again, as a server
 // does. The name follows the new checkpoints of its run, but changes to another run only once that
 // run has completed. Until then it stands for no checkpoint if the first run is gone.
-func (o Opener) Following(warn io.Writer) Opener {
-	o.follower = &runstore.Follower{Warn: warn}
-	return o
-}
-
-// newRequest returns the request of an exported method, whose caller may have set OwnStore.
-func (o Opener) newRequest(name string, warn io.Writer) runstore.Request {
-	if o.OwnStore != "" {
-		return toResume(name, o.OwnStore, warn)
-	}
-	return runstore.Request{Name: name, Warn: warn}
+func (s Stores) Following(warn io.Writer) Stores {
+	s.follower = &runstore.Follower{Warn: warn}
+	return s
 }
 
 func toResume(name, ownStore string, warn io.Writer) runstore.Request {
@@ -40,14 +32,14 @@ func toResume(name, ownStore string, warn io.Writer) runstore.Request {
 // run, the URL of a run's store, or the URL of a checkpoint. A folder with a manifest is a
 // checkpoint whatever it is called, and so is a link to one. dir is the checkpoint's directory in
 // the store, and empty for a run.
-func (o Opener) OpenRun(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
-	return o.Names().Open(ctx, runstore.Request{Name: runURL})
+func (s Stores) OpenRun(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
+	return s.Names().Open(ctx, runstore.Request{Name: runURL})
 }
 
 // readNamed returns the first checkpoint of a name that read does not find damaged.
-func (o Opener) readNamed(ctx context.Context, q runstore.Request, read func(checkpoints.Store, *Checkpoint) error) (*Checkpoint, error) {
+func (s Stores) readNamed(ctx context.Context, q runstore.Request, read func(checkpoints.Store, *Checkpoint) error) (*Checkpoint, error) {
 	var c *Checkpoint
-	origin, err := o.Names().ReadFirst(ctx, q, func(store checkpoints.Store, dir string) error {
+	origin, err := s.Names().ReadFirst(ctx, q, func(store checkpoints.Store, dir string) error {
 		c = &Checkpoint{URL: strings.TrimSuffix(JoinURL(store.URL(), dir), "/"), RunURL: q.Name, storeURL: store.URL(), dir: dir}
 		return read(store, c)
 	})
@@ -59,27 +51,27 @@ func (o Opener) readNamed(ctx context.Context, q runstore.Request, read func(che
 }
 
 // PeekCheckpoint is like LoadCheckpointWithJob, but neither loads nor verifies the state.
-func (o Opener) PeekCheckpoint(ctx context.Context, runURL string) (*Checkpoint, error) {
-	return o.peekNamed(ctx, o.newRequest(runURL, nil))
+func (s Stores) PeekCheckpoint(ctx context.Context, runURL string) (*Checkpoint, error) {
+	return s.peekNamed(ctx, runstore.Request{Name: runURL})
 }
 
 // PeekResumed is PeekCheckpoint for the --resume of a job with a store, which may be empty.
-func (o Opener) PeekResumed(ctx context.Context, runURL, ownStore string) (*Checkpoint, error) {
-	return o.peekNamed(ctx, toResume(runURL, ownStore, nil))
+func (s Stores) PeekResumed(ctx context.Context, runURL, ownStore string) (*Checkpoint, error) {
+	return s.peekNamed(ctx, toResume(runURL, ownStore, nil))
 }
 
-func (o Opener) peekNamed(ctx context.Context, q runstore.Request) (*Checkpoint, error) {
-	return o.readNamed(ctx, q, func(store checkpoints.Store, c *Checkpoint) (err error) {
+func (s Stores) peekNamed(ctx context.Context, q runstore.Request) (*Checkpoint, error) {
+	return s.readNamed(ctx, q, func(store checkpoints.Store, c *Checkpoint) (err error) {
 		if c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, c.dir); err != nil {
 			return err
 		}
-		return o.readJob(ctx, c)
+		return s.readJob(ctx, c)
 	})
 }
 
 // ReadOrigin returns the origin of a checkpoint, or nil if it is missing or cannot be read.
-func (o Opener) ReadOrigin(ctx context.Context, checkpointURL string) (*checkpoints.Origin, error) {
-	store, dir, err := o.OpenRun(ctx, checkpointURL)
+func (s Stores) ReadOrigin(ctx context.Context, checkpointURL string) (*checkpoints.Origin, error) {
+	store, dir, err := s.OpenRun(ctx, checkpointURL)
 	if err != nil {
 		return nil, err
 	}

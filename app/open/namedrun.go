@@ -26,8 +26,8 @@ func newRun(n *runstore.Named) *Run {
 
 // FindRun opens the run that a name means: see OpenRun, and docs/reference/runs.md. A
 // checkpoint means the latest run that has written it. warn may be nil.
-func (o Opener) FindRun(ctx context.Context, runURL string, warn io.Writer) (*Run, error) {
-	n, err := o.Names().Resolve(ctx, o.newRequest(runURL, warn))
+func (s Stores) FindRun(ctx context.Context, runURL string, warn io.Writer) (*Run, error) {
+	n, err := s.Names().Resolve(ctx, runstore.Request{Name: runURL, Warn: warn})
 	if err != nil {
 		return nil, err
 	}

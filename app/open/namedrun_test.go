@@ -34,7 +34,7 @@ func (w *world) trainLabels(c runmodel.Command, labels int) string {
 }
 
 // checkName compares the checkpoint of a name, or its error, with a text.
-func checkName(t *testing.T, o open.Opener, name, want string) {
+func checkName(t *testing.T, o open.Stores, name, want string) {
 	t.Helper()
 	c, err := o.VerifyCheckpoint(t.Context(), name, io.Discard)
 	if err != nil && (checkpoints.IsDir(want) || !strings.Contains(err.Error(), want)) || err == nil && path.Base(c.URL) != want {
@@ -45,7 +45,7 @@ func checkName(t *testing.T, o open.Opener, name, want string) {
 // TestServerWaitsForCompletion: a server follows its run, and no half-trained other one.
 func TestServerWaitsForCompletion(t *testing.T) {
 	testWorld(t, func(t *testing.T, w *world) {
-		server := open.Opener{Relayed: w.store}.Following(nil)
+		server := w.relayStore().Following(nil)
 		checkName(t, server, storeURL, w.trainLabels(runmodel.Command{Name: "a", StopAt: 2}, 0))
 		yesterday := w.trainLabels(runmodel.Command{Name: "a", StopAt: 4}, 0)
 		checkName(t, server, storeURL, yesterday)
@@ -54,7 +54,7 @@ func TestServerWaitsForCompletion(t *testing.T) {
 		checkName(t, server, storeURL, w.trainLabels(runmodel.Command{Name: "b"}, 1))
 
 		w.store.Store = mem.New() // the nightly script empties the store first
-		server.Relayed = w.store
+		server.Relayed = w.relayStore().Relayed
 		w.trainLabels(runmodel.Command{Name: "c", Ending: runmodel.Kill, After: 1}, 2)
 		checkName(t, server, storeURL, "does not exist")
 		checkName(t, server, storeURL, w.trainLabels(runmodel.Command{Name: "c"}, 2))
@@ -64,7 +64,7 @@ func TestServerWaitsForCompletion(t *testing.T) {
 // TestUnreadableOrigins: no name falls back silently to another run's model.
 func TestUnreadableOrigins(t *testing.T) {
 	testWorld(t, func(t *testing.T, w *world) {
-		o := open.Opener{Relayed: w.store}
+		o := w.relayStore()
 		first := w.trainLabels(runmodel.Command{Name: "a"}, 0)
 		second := w.trainLabels(runmodel.Command{Name: "b"}, 1)
 		a := filepath.Join(w.dir, "a")
@@ -105,7 +105,7 @@ func TestDeniedStore(t *testing.T) {
 			o, spec, request := w.describe(runmodel.Command{}, runmodel.Inputs{})
 			_, err := o.PinData(t.Context(), &spec)
 			must(t, err)
-			if start, err := o.ChooseStart(t.Context(), spec, request, io.Discard); !errors.Is(err, job.ErrStartUnknown) {
+			if start, err := open.Starter{Opener: o}.ChooseStart(t.Context(), spec, request, io.Discard); !errors.Is(err, job.ErrStartUnknown) {
 				t.Errorf("%s: %+v, %v; want the job to wait", name, start, err)
 			}
 		})
@@ -116,7 +116,7 @@ func TestStepWithoutItsHash(t *testing.T) {
 	testWorld(t, func(t *testing.T, w *world) {
 		want := w.trainLabels(runmodel.Command{Name: "a"}, 0)
 		w.trainLabels(runmodel.Command{Name: "b"}, 1)
-		run, err := open.Opener{Relayed: w.store}.FindRun(t.Context(), filepath.Join(w.dir, "a"), nil)
+		run, err := w.relayStore().FindRun(t.Context(), filepath.Join(w.dir, "a"), nil)
 		must(t, err)
 		if got, err := run.FindStep(runmodel.Steps); got != want {
 			t.Errorf("%q, %v; want %s", got, err, want)
@@ -134,7 +134,7 @@ func TestDirectoryOfAnEmptiedStore(t *testing.T) {
 		want := w.trainLabels(runmodel.Command{Name: "a"}, 0)
 		w.store.Store = mem.New()
 		w.trainLabels(runmodel.Command{Name: "b"}, 1)
-		checkName(t, open.Opener{Relayed: w.store}, filepath.Join(w.dir, "a"), "belong to other runs")
+		checkName(t, w.relayStore(), filepath.Join(w.dir, "a"), "belong to other runs")
 		if got := w.trainLabels(runmodel.Command{Name: "a"}, 0); got != want {
 			t.Errorf("the repeated command ends with %s, want %s", got, want)
 		}
@@ -152,7 +152,7 @@ func TestDamagedRunNamesTheEarlierOne(t *testing.T) {
 				w.Damage(dir, "model-")
 			}
 		}
-		checkName(t, open.Opener{Relayed: w.store}, storeURL, "run 1 instead, name "+storeURL+"/"+first[:len(first)-1])
+		checkName(t, w.relayStore(), storeURL, "run 1 instead, name "+storeURL+"/"+first[:len(first)-1])
 	})
 }
 
@@ -164,7 +164,7 @@ func TestOriginsThatOnlyWarn(t *testing.T) {
 		second := w.trainLabels(runmodel.Command{Name: "b"}, 1)
 		expectWarning := func(warning string) {
 			var said strings.Builder
-			c, err := open.Opener{Relayed: w.store}.VerifyCheckpoint(t.Context(), storeURL, &said)
+			c, err := w.relayStore().VerifyCheckpoint(t.Context(), storeURL, &said)
 			must(t, err)
 			if path.Base(c.URL) != second || !strings.Contains(said.String(), warning) {
 				t.Errorf("the store stands for %s, with the warnings %q", c.URL, &said)
@@ -194,7 +194,7 @@ func TestArchivedCurves(t *testing.T) {
 			}
 			return f
 		})
-		o := open.Opener{Relayed: w.store}
+		o := w.relayStore()
 		checkName(t, o, storeURL+"/step-best", best)
 		checkName(t, o, w.locate("a")+"/step-best", archived[0].Name)
 	})
@@ -203,8 +203,8 @@ func TestArchivedCurves(t *testing.T) {
 func TestExportedFileIsNoRun(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "model.safetensors")
 	must(t, os.WriteFile(file, nil, 0o600))
-	checkName(t, open.Opener{}, file, "checkpoint import")
-	checkName(t, open.Opener{}, filepath.Dir(file), "checkpoint import")
+	checkName(t, open.Stores{}, file, "checkpoint import")
+	checkName(t, open.Stores{}, filepath.Dir(file), "checkpoint import")
 }
 
 // TestDamagedOriginAfterAReturn: the third run shares the first one's old checkpoint.
@@ -214,6 +214,6 @@ func TestDamagedOriginAfterAReturn(t *testing.T) {
 		w.trainLabels(runmodel.Command{Name: "b"}, 1)
 		third := w.trainLabels(runmodel.Command{Name: "c"}, 0)
 		w.Damage(third, checkpoints.OriginName)
-		checkName(t, open.Opener{Relayed: w.store}, storeURL, "its run is unknown")
+		checkName(t, w.relayStore(), storeURL, "its run is unknown")
 	})
 }

@@ -16,7 +16,6 @@ import (
 func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) {
 	spec := r.Spec
 	o.Log = r.Log
-	o.files = r.Files
 	if spec.What.HasProgram() && !o.Programs {
 		return job.Pin{}, errors.New("what.program: " + job.NoPrograms)
 	}
@@ -27,12 +26,13 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	}
 	o.Environment = slices.Concat(o.Environment, secrets.Entries())
 	var notes strings.Builder
-	m, from, err := o.OpenAtStart(ctx, &spec, newStartRequest(r), &notes)
+	starter := Starter{Opener: o, JobOptions: JobOptions{files: r.Files}}
+	m, from, err := starter.OpenAtStart(ctx, &spec, newStartRequest(r), &notes)
 	if m == nil {
 		return job.Pin{}, err
 	}
-	if err := o.CheckStore(ctx, spec); err != nil {
-		return job.Pin{}, o.BlameHost(ctx, err, spec.What, DescribeProgram(m), spec.How.Store)
+	if err := o.Stores.CheckStore(ctx, spec); err != nil {
+		return job.Pin{}, o.Stores.BlameHost(ctx, err, spec.What, DescribeProgram(m), spec.How.Store)
 	}
 	if r.Log != nil {
 		for _, note := range slices.Concat(m.Notes(), slices.Collect(strings.Lines(notes.String()))) {
@@ -55,11 +55,12 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 // checked r.Resume, which is a checkpoint at the given step, or empty. PinStart also returns
 // FindEarlier.
 func (o Opener) PinStart(ctx context.Context, r job.PinRequest, step ringleader.Step) (job.Pin, []checkpoints.Found, error) {
-	s, err := o.surveyStore(ctx, r.Spec, newStartRequest(r))
+	starter := Starter{Opener: o}
+	s, err := starter.surveyStore(ctx, r.Spec, newStartRequest(r))
 	if err != nil {
 		return job.Pin{}, nil, err
 	}
-	start, err := o.followRule(ctx, r.Spec, s, func() (Resume, error) { return Resume{URL: r.Resume, Step: step}, nil })
+	start, err := starter.followRule(ctx, r.Spec, s, func() (Resume, error) { return Resume{URL: r.Resume, Step: step}, nil })
 	var origin []byte
 	if err == nil && start.Origin != nil {
 		origin, err = start.Origin.Encode()
@@ -70,7 +71,7 @@ func (o Opener) PinStart(ctx context.Context, r job.PinRequest, step ringleader.
 	return job.Pin{
 		ResumeURL: start.URL, ResumeStep: start.Step, Continues: start.Continues, Origin: string(origin),
 		Notes: strings.Join(slices.Concat(start.Notes, start.Warnings), "\n"),
-	}, o.FindEarlier(ctx, r.Spec, start.Resume), nil
+	}, o.Stores.FindEarlier(ctx, r.Spec, start.Resume), nil
 }
 
 func newStartRequest(r job.PinRequest) StartRequest {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -18,8 +17,8 @@ import (
 
 // ProbeStore checks that a store can keep checkpoints. A job that cannot store checkpoints would go
 // on training and only report each failure, so commands probe the store before they start a job.
-func (o Opener) ProbeStore(ctx context.Context, storeURL string) error {
-	store, err := o.OpenStore(ctx, storeURL)
+func (s Stores) ProbeStore(ctx context.Context, storeURL string) error {
+	store, err := s.OpenStore(ctx, storeURL)
 	if err != nil {
 		return err
 	}
@@ -30,20 +29,11 @@ func (o Opener) ProbeStore(ctx context.Context, storeURL string) error {
 	return nil
 }
 
-// CheckOwner returns an error if the newest checkpoint of a store belongs to another job. Two
-// jobs in one store would look like one run. An empty store is accepted.
-func (o Opener) CheckOwner(ctx context.Context, storeURL string, digest ringleader.Digest) error {
-	return o.checkOwner(ctx, storeURL, digest, nil)
-}
-
-// CheckStore is CheckOwner for the store of a job. It also refuses checkpoints that the job's
-// program has made with other modules.
-func (o Opener) CheckStore(ctx context.Context, spec job.Spec) error {
-	return o.checkOwner(ctx, spec.How.Store, spec.What.Digest(), &spec.What)
-}
-
-func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringleader.Digest, what *job.What) error {
-	store, err := o.OpenStore(ctx, storeURL)
+// CheckStore returns an error if the newest checkpoint in a job's store belongs to another job, or
+// if the job's program has made it with other modules. Two jobs in one store would look like one
+// run. An empty store is accepted.
+func (s Stores) CheckStore(ctx context.Context, spec job.Spec) error {
+	store, err := s.OpenStore(ctx, spec.How.Store)
 	if err != nil {
 		return err
 	}
@@ -51,7 +41,7 @@ func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringlead
 	// A job that has written the last checkpoint owns the store. That saves reading each origin.
 	var refusal error
 	if last := findLastWritten(ctx, store); last != "" {
-		if err := o.checkWriter(ctx, store, last, digest, what); err == nil {
+		if err := s.checkWriter(ctx, store, last, spec.What); err == nil {
 			return nil
 		} else if errors.Is(err, checkpoints.ErrOtherJob) {
 			refusal = err
@@ -62,7 +52,7 @@ func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringlead
 		return WithStoreCode(err)
 	}
 	for _, f := range named.ListAll() {
-		err := o.checkWriter(ctx, store, f.Dir, digest, what)
+		err := s.checkWriter(ctx, store, f.Dir, spec.What)
 		if checkpoints.IsDamage(err) || errors.Is(err, checkpoints.ErrDenied) {
 			continue // unfinished, damaged or archived: an older checkpoint decides
 		}
@@ -85,27 +75,22 @@ func findLastWritten(ctx context.Context, store checkpoints.Store) (dir string) 
 	return dir
 }
 
-// checkWriter returns an error unless a checkpoint is of the job with a digest. what may be nil.
-func (o Opener) checkWriter(ctx context.Context, store checkpoints.Store, dir string, digest ringleader.Digest, what *job.What) error {
+// checkWriter returns an error unless a checkpoint is of a job.
+func (s Stores) checkWriter(ctx context.Context, store checkpoints.Store, dir string, what job.What) error {
 	m, _, err := checkpoints.ReadManifest(ctx, store, dir)
 	if err != nil {
 		return err
 	}
 	c := &Checkpoint{Manifest: m, storeURL: store.URL(), dir: dir}
-	if what != nil {
-		// Without the job, the manifest's digest decides.
-		if err := c.keepJobText(ctx, store); errors.Is(err, checkpoints.ErrUnavailable) {
-			return err
-		}
+	// Without the job, the manifest's digest decides.
+	if err := c.keepJobText(ctx, store); errors.Is(err, checkpoints.ErrUnavailable) {
+		return err
 	}
-	if m.Job != digest && !o.differsOnlyInStart(ctx, what, c) {
-		changed := ""
-		if what != nil {
-			changed = o.describeDifference(ctx, *what, c)
-		}
+	if digest := what.Digest(); m.Job != digest && !s.differsOnlyInStart(ctx, what, c) {
+		changed := s.describeDifference(ctx, what, c)
 		return refuseOwner(dir, fmt.Sprintf("the job with digest %s, this job's is %s%s", m.Job, digest, changed))
 	}
-	if what != nil && what.Program.Files != "" && o.readJob(ctx, c) == nil {
+	if what.Program.Files != "" && s.readJob(ctx, c) == nil {
 		if edited := jobview.NameEdited(what.Program, c.Job.What.Program); edited != "" {
 			return refuseOwner(dir, "a job with other code (changed: "+edited+")")
 		}
@@ -115,10 +100,10 @@ func (o Opener) checkWriter(ctx context.Context, store checkpoints.Store, dir st
 
 // CheckRemoteStore calls CheckStore for the store of a job that other machines train. Only the
 // workers must reach the store, so that an unreadable store is no error, but a note on warn.
-func (o Opener) CheckRemoteStore(ctx context.Context, spec job.Spec, warn io.Writer) error {
+func (s Stores) CheckRemoteStore(ctx context.Context, spec job.Spec, warn io.Writer) error {
 	limited, cancel := context.WithTimeout(ctx, time.Duration(spec.How.Deadlines.Store))
 	defer cancel()
-	err := o.CheckStore(limited, spec)
+	err := s.CheckStore(limited, spec)
 	switch {
 	case err == nil:
 		return nil
@@ -134,13 +119,12 @@ func refuseOwner(dir, owner string) error {
 		checkpoints.ErrOtherJob, dir, owner))
 }
 
-// differsOnlyInStart reports whether a job, which may be nil, is the job of a checkpoint with other
-// initial weights. That is a new run of the same job, as a fork of another source is.
-func (o Opener) differsOnlyInStart(ctx context.Context, what *job.What, c *Checkpoint) bool {
-	if what == nil || o.readJob(ctx, c) != nil {
+// differsOnlyInStart reports whether a job is the job of a checkpoint with other initial weights.
+// That is a new run of the same job, as a fork of another source is.
+func (s Stores) differsOnlyInStart(ctx context.Context, what job.What, c *Checkpoint) bool {
+	if s.readJob(ctx, c) != nil {
 		return false
 	}
-	withItsStart := *what
-	withItsStart.Start = c.Job.What.Start
-	return withItsStart.Digest() == c.Manifest.Job
+	what.Start = c.Job.What.Start
+	return what.Digest() == c.Manifest.Job
 }

@@ -19,7 +19,7 @@ import (
 // pinProgram is PinData for a job with a program. It opens the program, and stores in the job what
 // all workers must find. Without a GPU it cannot know the bits of a job for GPUs, and stores
 // nothing: a worker completes the job.
-func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Trainable, err error) {
+func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Trainable, err error) {
 	w := &spec.What
 	if w.Program.Source == "" {
 		source, err := os.ReadFile(w.Program.File)
@@ -29,55 +29,57 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Trai
 		w.Program.Source = string(source)
 	}
 	began := time.Now()
-	selected, err := o.pinProject(ctx, spec)
+	selected, err := j.pinProject(ctx, spec)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if err := spec.Validate(); err != nil { // the file may be too long
 		return nil, exitcode.With(exitcode.Input, err)
 	}
-	if _, err := job.ReadSecrets(spec.How.Secrets, o.Environment); err != nil {
+	if _, err := job.ReadSecrets(spec.How.Secrets, j.Opener.Environment); err != nil {
 		return nil, exitcode.With(exitcode.Input, &program.Error{Text: err.Error(), Local: true})
 	}
-	data, closeData, err := o.openProgramData(ctx, w.Data)
+	data, closeData, err := j.Opener.openProgramData(ctx, w.Data)
 	if err != nil {
 		return nil, fmt.Errorf("what.data: %w", err)
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
-	elsewhere := o.ProgramDevice == "" && spec.How.Device == "cuda"
-	if elsewhere && o.CountGPUs() > 0 {
-		o.ProgramDevice, elsewhere = "cuda", false
+	elsewhere := j.Opener.ProgramDevice == "" && spec.How.Device == "cuda"
+	if elsewhere && j.Opener.CountGPUs() > 0 {
+		j.Opener.ProgramDevice, elsewhere = "cuda", false
 	}
-	options := o.programOptions(*spec, data)
+	options := j.Opener.programOptions(*spec, data)
+	options.Copy, options.Files = j.Copy, j.files
+	options.Impatient, options.Debug = j.Impatient, j.Debug
 	options.Advise, options.What.Program.DataSample = true, ""
-	options.ListsUsage = o.StoresFiles && w.Program.Archive == ""
+	options.ListsUsage = j.StoresFiles && w.Program.Archive == ""
 	options.What.Program.Host = w.ProgramHost()
-	if options.What.Program.Corrections, err = o.ChooseCorrections(ctx, w.Program, o.Resumed); err != nil {
+	if options.What.Program.Corrections, err = j.ChooseCorrections(ctx, j.Opener.Stores, w.Program, j.Resumed); err != nil {
 		return nil, err
 	}
-	origin, step, err := o.openOrigin(ctx, w)
+	origin, step, err := j.openOrigin(ctx, w)
 	if err != nil {
-		return nil, fmt.Errorf("--resume %s: %w", o.Resumed, err)
+		return nil, fmt.Errorf("--resume %s: %w", j.Resumed, err)
 	}
 	if options.Origin = origin; origin != nil {
 		defer origin.Store.Close()
 	}
 	if elsewhere {
-		o.Lender = nil
+		j.Lender = nil
 	}
-	options.KeepsCopy = o.keepsCopy
+	options.KeepsCopy = j.keepsCopy
 	var unshown []string
 	options.Note = func(text string) { // the workers repeat all other notes
 		switch {
 		case !project.IsWarningOfOutputs(text):
-		case o.Warn == nil:
+		case j.Opener.Stores.Warn == nil:
 			unshown = append(unshown, text)
 		default:
-			o.printNote(text) // at once, since the job may be refused
+			j.Opener.Stores.printNote(text) // at once, since the job may be refused
 		}
 	}
-	p, release, err := o.Lender.Open(ctx, options)
-	if err != nil && o.Copy != nil {
+	p, release, err := j.Lender.Open(ctx, options)
+	if err != nil && j.Copy != nil {
 		err = adviseOnMove(err)
 	}
 	if err != nil {
@@ -85,7 +87,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Trai
 	}
 	defer release()
 	p.Notes = append(p.Notes, unshown...)
-	if err := p.CheckSchedule(w, step); err != nil && o.Forks {
+	if err := p.CheckSchedule(w, step); err != nil && j.Forks {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if spec.How.Evaluate.Every > 0 && !p.Evaluates && (data == nil || !p.Embeds) {
@@ -118,15 +120,15 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Trai
 	return programModel{p.ModelTensors(), p.Description}, nil
 }
 
-// ForeseeScript lets o.Lender import a script's libraries while its driver derives the job. It
+// ForeseeScript lets a lender import a script's libraries while its driver derives the job. It
 // assumes what most scripts choose: the GPU if there is one, and one process unless outline has
 // more.
-func (o Opener) ForeseeScript(outline job.Spec) {
+func (o Opener) ForeseeScript(lender *program.Lender, outline job.Spec) {
 	outline.What.Program.Processes = max(1, outline.What.Program.Processes)
 	if o.CountGPUs() > 0 {
 		o.ProgramDevice = "cuda"
 	}
-	o.Lender.Foresee(o.programOptions(outline, nil))
+	lender.Foresee(o.programOptions(outline, nil))
 }
 
 // openProgramData opens the data set of Ringleader on which a program trains. The data set is nil
@@ -138,26 +140,40 @@ func (o Opener) openProgramData(ctx context.Context, dataURL string) (*dataset.D
 	return o.OpenData(ctx, dataURL)
 }
 
-// OpenProgram opens the program of a job, on a data set of Ringleader unless data is nil.
-func (o Opener) OpenProgram(ctx context.Context, spec job.Spec, data *dataset.Dataset) (*program.Program, error) {
-	spec.What.Program.DataSample = "" // only workers compare it
-	p, err := program.Open(ctx, o.trainedOptions(spec, data))
+// OpenProgram opens the program of a checkpoint, which has its job. The program reads a data set of
+// Ringleader unless data is nil.
+func (o Opener) OpenProgram(ctx context.Context, c *Checkpoint, data *dataset.Dataset) (*program.Program, error) {
+	options, err := o.trainedOptions(ctx, c, data)
 	if err != nil {
-		return nil, exitcode.With(exitcode.Input, err)
+		return nil, err
+	}
+	options.What.Program.DataSample = "" // only workers compare it
+	p, err := program.Open(ctx, options)
+	if err != nil {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("open the program of %s: %w", c.URL, err))
 	}
 	return p, nil
 }
 
-// trainedOptions is programOptions for a program whose training is over.
-func (o Opener) trainedOptions(spec job.Spec, data *dataset.Dataset) program.Options {
-	options := o.programOptions(spec, data)
+// trainedOptions is programOptions for the program of a checkpoint, which loads from its stored
+// files.
+func (o Opener) trainedOptions(ctx context.Context, c *Checkpoint, data *dataset.Dataset) (program.Options, error) {
+	files, warnings, err := o.Stores.ReadCopy(ctx, c)
+	if err != nil {
+		return program.Options{}, err
+	}
+	for _, warning := range warnings {
+		o.Stores.printNote(warning)
+	}
+	options := o.programOptions(c.Job, data)
+	options.Copy = files
 	options.OnlyStoredFiles = true
 	options.Note = func(text string) {
 		if project.IsWarning(text) || program.NamesDirectory(text) {
-			o.printNote(text)
+			o.Stores.printNote(text)
 		}
 	}
-	return options
+	return options, nil
 }
 
 func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Options {
@@ -165,10 +181,9 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 	options.Evaluate = 0 // the deadline protects a gang, and a command has none
 	// A trained model may need fewer secrets than its job.
 	options.Secrets, _ = job.ReadSecrets(spec.How.Secrets, o.Environment)
-	options.Data, options.Log, options.OpenStore, options.Impatient = data, o.Log, o.OpenStore, o.Impatient
-	options.User, options.Sandbox, options.Device, options.Debug = o.ProgramUser, o.Sandbox, o.ProgramDevice, o.Debug
+	options.Data, options.Log, options.OpenStore = data, o.Log, o.Stores.OpenStore
+	options.User, options.Sandbox, options.Device = o.ProgramUser, o.Sandbox, o.ProgramDevice
 	options.Environment, options.Environments, options.EnvironmentsSize = o.Environment, o.Environments, o.EnvironmentsSize
-	options.Copy, options.Files = o.Copy, o.files
 	return options
 }
 

@@ -27,8 +27,8 @@ func DescribeProgram(m training.Trainable) *program.Description {
 }
 
 // ReadWholeModel returns all tensors of a loaded checkpoint's model: see checkpoints.WholeModel.
-func (o Opener) ReadWholeModel(ctx context.Context, c *Checkpoint) ([]checkpoints.RawTensor, error) {
-	store, dir, err := o.reopenCheckpoint(ctx, c)
+func (s Stores) ReadWholeModel(ctx context.Context, c *Checkpoint) ([]checkpoints.RawTensor, error) {
+	store, dir, err := s.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -38,8 +38,8 @@ func (o Opener) ReadWholeModel(ctx context.Context, c *Checkpoint) ([]checkpoint
 }
 
 // ReadStateDict is ReadWholeModel for an export: see checkpoints.StateDict.
-func (o Opener) ReadStateDict(ctx context.Context, c *Checkpoint) (tensors []checkpoints.RawTensor, lacking []string, err error) {
-	store, dir, err := o.reopenCheckpoint(ctx, c)
+func (s Stores) ReadStateDict(ctx context.Context, c *Checkpoint) (tensors []checkpoints.RawTensor, lacking []string, err error) {
+	store, dir, err := s.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -50,11 +50,11 @@ func (o Opener) ReadStateDict(ctx context.Context, c *Checkpoint) (tensors []che
 
 // LacksOutline reports whether a loaded checkpoint has lost its outline, as in a partial copy. Each
 // version that writes origins also writes the outline of a program with its own optimizer.
-func (o Opener) LacksOutline(ctx context.Context, c *Checkpoint) bool {
+func (s Stores) LacksOutline(ctx context.Context, c *Checkpoint) bool {
 	if c.State.Own == nil || c.State.Step == 0 {
 		return false
 	}
-	store, dir, err := o.reopenCheckpoint(ctx, c)
+	store, dir, err := s.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return false
 	}
@@ -74,11 +74,11 @@ func (o Opener) ExportProgram(ctx context.Context, c *Checkpoint, dir string) (e
 		return fmt.Errorf("what.data: %w; if it has moved, name its new place with --set what.data=URL", err)
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
-	if o, err = o.WithCopyOf(ctx, c); err != nil {
+	options, err := o.trainedOptions(ctx, c, data)
+	if err != nil {
 		return err
 	}
-	options := o.trainedOptions(c.Job, data)
-	if options.UseStore = o.useRun(c); !w.Program.Stream {
+	if options.UseStore = o.Stores.useRun(c); !w.Program.Stream {
 		options.What.Program.DataSample = "" // only workers compare it
 	}
 	p, err := program.Open(ctx, options)
@@ -110,8 +110,8 @@ func TowersOfState(p *program.Program, st *checkpoints.State) func(context.Conte
 }
 
 // checkOwnStart checks the checkpoint from which a program with its own optimizer starts.
-func (o Opener) checkOwnStart(ctx context.Context, d *program.Description, c *Checkpoint, onData bool) error {
-	weights, err := o.ReadWholeModel(ctx, c)
+func (j Opening) checkOwnStart(ctx context.Context, d *program.Description, c *Checkpoint, onData bool) error {
+	weights, err := j.Opener.Stores.ReadWholeModel(ctx, c)
 	if err != nil {
 		return err
 	}

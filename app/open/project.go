@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/job/project/pyenv"
@@ -16,17 +15,17 @@ import (
 
 // pinProject stores the hashes of a project that runs in place, and takes over the versions of the
 // run that the job resumes or finds in its store. It returns that project, or nil.
-func (o Opener) pinProject(ctx context.Context, spec *job.Spec) (files *project.Project, err error) {
+func (j Opening) pinProject(ctx context.Context, spec *job.Spec) (files *project.Project, err error) {
 	p := &spec.What.Program
 	if p.Project != "" {
-		files, err = project.CollectFrom(o.Copy, *p)
+		files, err = project.CollectFrom(j.Copy, *p)
 		if err != nil {
 			return nil, err
 		}
 		files.Describe(p)
 	}
-	if run := cmp.Or(o.Resumed, spec.How.Store); p.Environment != "" && run != "" {
-		earlier, err := o.readEarlierJob(ctx, run)
+	if run := cmp.Or(j.Resumed, spec.How.Store); p.Environment != "" && run != "" {
+		earlier, err := j.readEarlierJob(ctx, j.Opener.Stores, run)
 		if err != nil {
 			return nil, err
 		}
@@ -35,18 +34,6 @@ func (o Opener) pinProject(ctx context.Context, spec *job.Spec) (files *project.
 		}
 	}
 	return files, nil
-}
-
-// readEarlierJob returns "what" of a run. It is empty if the run is missing or damaged, which
-// FindResume reports. A failed read is an error, since FindResume may not get the same one.
-func (o Opener) readEarlierJob(ctx context.Context, run string) (job.What, error) {
-	c, err := o.PeekCheckpoint(ctx, run)
-	if object.IsUnread(err) && run == o.Resumed {
-		return job.What{}, fmt.Errorf("--resume %s: %w", run, err)
-	} else if err != nil {
-		return job.What{}, nil
-	}
-	return c.Job.What, nil
 }
 
 // hasSameRequirements tells whether no file has changed that may name packages.

@@ -34,8 +34,8 @@ type Replayable struct {
 
 // FindReplayable is FindRun for a replay. A directory means the last run that it has begun, even if
 // only an earlier one has checkpoints. named is the job that the user has named, or nil.
-func (o Opener) FindReplayable(ctx context.Context, runURL string, named *rpcpb.JobInfo, warn io.Writer) (*Replayable, error) {
-	found, err := o.Names().Resolve(ctx, runstore.Request{Name: runURL, Job: named, Purpose: runstore.ToReplay, Warn: warn})
+func (s Stores) FindReplayable(ctx context.Context, runURL string, named *rpcpb.JobInfo, warn io.Writer) (*Replayable, error) {
+	found, err := s.Names().Resolve(ctx, runstore.Request{Name: runURL, Job: named, Purpose: runstore.ToReplay, Warn: warn})
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (o Opener) FindReplayable(ctx context.Context, runURL string, named *rpcpb.
 			r.Checkpoints = append(r.Checkpoints, c.Found)
 		}
 	}
-	if err := o.readReplayedJob(ctx, r, submitted); err != nil {
+	if err := s.readReplayedJob(ctx, r, submitted); err != nil {
 		r.Store.Close()
 		return nil, fmt.Errorf("run %s: %w", runURL, err)
 	}
@@ -63,15 +63,15 @@ func (o Opener) FindReplayable(ctx context.Context, runURL string, named *rpcpb.
 }
 
 // readReplayedJob reads the job of a run from its checkpoints, or else decodes the submitted job.
-func (o Opener) readReplayedJob(ctx context.Context, r *Replayable, submitted []byte) error {
+func (s Stores) readReplayedJob(ctx context.Context, r *Replayable, submitted []byte) error {
 	for _, f := range r.Checkpoints {
-		c, err := o.PeekCheckpoint(ctx, JoinURL(r.Store.URL(), f.Dir))
+		c, err := s.PeekCheckpoint(ctx, JoinURL(r.Store.URL(), f.Dir))
 		if checkpoints.IsDamage(err) {
 			continue
 		} else if err != nil {
 			return err
 		}
-		o.preferProjectCopy(ctx, c)
+		s.preferProjectCopy(ctx, c)
 		r.Job = c.Job
 		r.Numerics = c.Manifest.Numerics
 		r.HostProbe = c.Manifest.Libraries[hostprobe.ManifestKey]

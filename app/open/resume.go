@@ -33,27 +33,27 @@ type Resume struct {
 // checkpoint of a run. Newer, damaged checkpoints of the run are named on warn. A checkpoint of
 // another job is an error unless fork is set. If the job ends at the checkpoint, warn says that
 // nothing is left to train. An empty runURL gives the zero Resume.
-func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fork bool, warn io.Writer) (Resume, error) {
-	return o.findResume(ctx, spec, StartRequest{Resume: runURL, Fork: fork, Store: o.OwnStore}, warn)
+func (st Starter) FindResume(ctx context.Context, spec job.Spec, runURL string, fork bool, warn io.Writer) (Resume, error) {
+	return st.findResume(ctx, spec, StartRequest{Resume: runURL, Fork: fork}, warn)
 }
 
-func (o Opener) findResume(ctx context.Context, spec job.Spec, r StartRequest, warn io.Writer) (Resume, error) {
+func (st Starter) findResume(ctx context.Context, spec job.Spec, r StartRequest, warn io.Writer) (Resume, error) {
 	runURL := r.Resume
 	fork := r.Fork
 	if runURL == "" {
 		return Resume{}, nil
 	}
-	c, err := o.readCheckpoint(ctx, toResume(runURL, cmp.Or(r.Store, spec.How.Store), warn), false)
+	c, err := st.Opener.Stores.readCheckpoint(ctx, toResume(runURL, cmp.Or(r.Store, spec.How.Store), warn), false)
 	if err != nil {
 		return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 	}
 	digest := spec.What.Digest()
-	isFormer := c.Manifest.Job != digest && !fork && o.isFormerJob(ctx, spec.What, c)
+	isFormer := c.Manifest.Job != digest && !fork && st.isFormerJob(ctx, spec.What, c)
 	if isFormer {
 		fmt.Fprintf(warn, "ringleader: note: an earlier version of ringleader wrote %s. It chose the users of each step in another way, and the job continues in the present way\n", c.URL)
 		fork = true
 	}
-	if err := o.compareStream(ctx, spec.What, c, fork); err != nil {
+	if err := st.compareStream(ctx, spec.What, c, fork); err != nil {
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, err))
 	}
 	last := spec.LastStep()
@@ -64,21 +64,21 @@ func (o Opener) findResume(ctx context.Context, spec job.Spec, r StartRequest, w
 		}
 		return Resume{}, exitcode.With(exitcode.Input,
 			fmt.Errorf("--resume %s: its job digest is %s, this job's is %s%s: another \"what\" needs %s",
-				runURL, c.Manifest.Job, digest, o.describeDifference(ctx, spec.What, c), needs))
+				runURL, c.Manifest.Job, digest, st.Opener.Stores.describeDifference(ctx, spec.What, c), needs))
 	}
-	differs := o.compareProgram(ctx, spec.What.Program, c)
+	differs := st.compareProgram(ctx, spec.What.Program, c)
 	if differs != nil && !fork {
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, differs))
 	}
 	if c.Manifest.Job != digest && !isFormer { // a former job has the same optimizer and data
-		if err := o.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
+		if err := st.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
 			return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 		}
-		notes, err := o.checkForkInputs(ctx, spec.What, c)
+		notes, err := st.Opener.checkForkInputs(ctx, spec.What, c)
 		if err != nil {
 			return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 		}
-		for _, note := range append(notes, o.noteUnfinished(ctx, c)...) {
+		for _, note := range append(notes, st.Opener.Stores.noteUnfinished(ctx, c)...) {
 			fmt.Fprintln(warn, "ringleader: note:", note)
 		}
 	}
@@ -108,11 +108,11 @@ func noteSchedule(warn io.Writer, w job.What, step int64) {
 }
 
 // checkMoments refuses a fork whose optimizer would misread the moments of the checkpoint.
-func (o Opener) checkMoments(ctx context.Context, next *job.Optimizer, c *Checkpoint) error {
+func (st Starter) checkMoments(ctx context.Context, next *job.Optimizer, c *Checkpoint) error {
 	if c.Manifest.Step == 0 {
 		return nil // the moments are 0
 	}
-	text, err := o.readJobText(ctx, c)
+	text, err := st.Opener.Stores.readJobText(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -131,12 +131,12 @@ func (o Opener) checkMoments(ctx context.Context, next *job.Optimizer, c *Checkp
 
 // isFormerJob tells whether a checkpoint of an earlier version belongs to a job: it stores the same
 // "what", which had another digest. A checkpoint whose job cannot be read belongs to another job.
-func (o Opener) isFormerJob(ctx context.Context, what job.What, c *Checkpoint) bool {
-	if err := o.readJob(ctx, c); err != nil {
+func (st Starter) isFormerJob(ctx context.Context, what job.What, c *Checkpoint) bool {
+	if err := st.Opener.Stores.readJob(ctx, c); err != nil {
 		return false
 	}
 	former := c.Job.What
-	if meta, err := o.ReadDataMeta(ctx, what.Data); err == nil && meta.IsData(former.DataDigest) {
+	if meta, err := st.Opener.ReadDataMeta(ctx, what.Data); err == nil && meta.IsData(former.DataDigest) {
 		former.DataDigest = what.DataDigest
 	}
 	return former.Digest() == what.Digest()
@@ -145,11 +145,11 @@ func (o Opener) isFormerJob(ctx context.Context, what job.What, c *Checkpoint) b
 // FindEarlier lists the good checkpoints that the run of a job already has in the job's store, up
 // to the checkpoint from which the job resumes. It returns nothing if the job does not resume, or
 // if the store cannot be listed.
-func (o Opener) FindEarlier(ctx context.Context, spec job.Spec, resumed Resume) (earlier []checkpoints.Found) {
+func (s Stores) FindEarlier(ctx context.Context, spec job.Spec, resumed Resume) (earlier []checkpoints.Found) {
 	if resumed.URL == "" || resumed.Forked {
 		return nil
 	}
-	store, err := o.OpenStore(ctx, spec.How.Store)
+	store, err := s.OpenStore(ctx, spec.How.Store)
 	if err != nil {
 		return nil
 	}
@@ -179,8 +179,8 @@ func (o Opener) FindEarlier(ctx context.Context, spec job.Spec, resumed Resume) 
 }
 
 // HasCheckpoint tells whether a store exists, and has a complete checkpoint.
-func (o Opener) HasCheckpoint(ctx context.Context, storeURL string) (bool, error) {
-	store, err := o.OpenStore(ctx, storeURL)
+func (s Stores) HasCheckpoint(ctx context.Context, storeURL string) (bool, error) {
+	store, err := s.OpenStore(ctx, storeURL)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	} else if err != nil {

@@ -38,17 +38,17 @@ type Checkpoint struct {
 
 // LoadCheckpoint loads one checkpoint, or the newest good checkpoint of a run. Newer, damaged
 // checkpoints of the run are named on warn.
-func (o Opener) LoadCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
-	return o.readCheckpoint(ctx, o.newRequest(runURL, warn), true)
+func (s Stores) LoadCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
+	return s.readCheckpoint(ctx, runstore.Request{Name: runURL, Warn: warn}, true)
 }
 
 // VerifyCheckpoint is like LoadCheckpoint, but needs no memory for the state, and leaves it out.
-func (o Opener) VerifyCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
-	return o.readCheckpoint(ctx, o.newRequest(runURL, warn), false)
+func (s Stores) VerifyCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
+	return s.readCheckpoint(ctx, runstore.Request{Name: runURL, Warn: warn}, false)
 }
 
-func (o Opener) readCheckpoint(ctx context.Context, q runstore.Request, keep bool) (*Checkpoint, error) {
-	return o.readNamed(ctx, q, func(store checkpoints.Store, c *Checkpoint) (err error) {
+func (s Stores) readCheckpoint(ctx context.Context, q runstore.Request, keep bool) (*Checkpoint, error) {
+	return s.readNamed(ctx, q, func(store checkpoints.Store, c *Checkpoint) (err error) {
 		if keep {
 			c.State, c.Manifest, err = checkpoints.Load(ctx, store, c.dir)
 		} else if problems := checkpoints.Verify(ctx, store, c.dir); len(problems) > 0 {
@@ -72,26 +72,26 @@ func (c *Checkpoint) keepJobText(ctx context.Context, store checkpoints.Store) e
 }
 
 // LoadCheckpointWithJob also reads the job that the checkpoint stores.
-func (o Opener) LoadCheckpointWithJob(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
-	c, err := o.LoadCheckpoint(ctx, runURL, warn)
+func (s Stores) LoadCheckpointWithJob(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
+	c, err := s.LoadCheckpoint(ctx, runURL, warn)
 	if err != nil {
 		return nil, err
 	}
-	if err := o.readJob(ctx, c); err != nil {
+	if err := s.readJob(ctx, c); err != nil {
 		return c, err
 	}
-	o.preferProjectCopy(ctx, c)
+	s.preferProjectCopy(ctx, c)
 	return c, nil
 }
 
 // preferProjectCopy lets the job of a checkpoint name the copy of its project in the checkpoint's
 // store, if there is one. The uploaded archive goes with its cluster.
-func (o Opener) preferProjectCopy(ctx context.Context, c *Checkpoint) {
+func (s Stores) preferProjectCopy(ctx context.Context, c *Checkpoint) {
 	p := &c.Job.What.Program
 	if p.Archive == "" {
 		return
 	}
-	if store, _, err := o.reopenCheckpoint(ctx, c); err == nil {
+	if store, _, err := s.reopenCheckpoint(ctx, c); err == nil {
 		defer store.Close()
 		if _, err := store.Stat(ctx, project.NameCopy(p.Archive)); err == nil {
 			p.Archive = JoinURL(store.URL(), project.NameCopy(p.Archive))
@@ -100,8 +100,8 @@ func (o Opener) preferProjectCopy(ctx context.Context, c *Checkpoint) {
 }
 
 // readJob reads the job that a checkpoint stores.
-func (o Opener) readJob(ctx context.Context, c *Checkpoint) error {
-	text, err := o.readJobText(ctx, c)
+func (s Stores) readJob(ctx context.Context, c *Checkpoint) error {
+	text, err := s.readJobText(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -112,19 +112,19 @@ func (o Opener) readJob(ctx context.Context, c *Checkpoint) error {
 }
 
 // reopenCheckpoint opens the store of a checkpoint, and returns its directory there.
-func (o Opener) reopenCheckpoint(ctx context.Context, c *Checkpoint) (checkpoints.Store, string, error) {
+func (s Stores) reopenCheckpoint(ctx context.Context, c *Checkpoint) (checkpoints.Store, string, error) {
 	if c.storeURL == "" {
-		return o.OpenRun(ctx, c.URL)
+		return s.OpenRun(ctx, c.URL)
 	}
-	store, err := o.OpenStore(ctx, c.storeURL)
+	store, err := s.OpenStore(ctx, c.storeURL)
 	return store, c.dir, err
 }
 
-func (o Opener) readJobText(ctx context.Context, c *Checkpoint) ([]byte, error) {
+func (s Stores) readJobText(ctx context.Context, c *Checkpoint) ([]byte, error) {
 	if c.jobText != "" {
 		return []byte(c.jobText), nil
 	}
-	store, dir, err := o.reopenCheckpoint(ctx, c)
+	store, dir, err := s.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, err
 	}

@@ -19,10 +19,10 @@ import (
 
 // chooseStart completes what.start, and returns notes for the user. A job that resumes has weights
 // of its own, so it takes what.start from that run, and needs the source no more.
-func (o Opener) chooseStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
+func (j Opening) chooseStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
 	var earlier job.What
-	if o.Resumed != "" {
-		if earlier, err = o.readEarlierJob(ctx, o.Resumed); err != nil {
+	if j.Resumed != "" {
+		if earlier, err = j.readEarlierJob(ctx, j.Opener.Stores, j.Resumed); err != nil {
 			return nil, err
 		}
 	}
@@ -30,14 +30,14 @@ func (o Opener) chooseStart(ctx context.Context, w *job.What, m training.Trainab
 	taken.Start = earlier.Start
 	canTake := earlier.Start.State != "" && (w.Start.State == "" || w.Start.State == earlier.Start.State)
 	namesNoOther := from == "" || place.Of(earlier.Start.From).Within(place.Of(from))
-	if canTake && namesNoOther && !o.Forks && taken.Digest() == earlier.Digest() {
+	if canTake && namesNoOther && !j.Forks && taken.Digest() == earlier.Digest() {
 		*w = taken
 		return nil, nil
 	}
 	if from == "" {
 		return nil, nil
 	}
-	if notes, err = o.pinStart(ctx, w, m); canTake && isGone(err) {
+	if notes, err = j.pinStart(ctx, w, m); canTake && isGone(err) {
 		*w = taken
 		return []string{fmt.Sprintf("what.start.from %s is gone; the job goes on with the weights of the run that it resumes, which began with %s",
 			from, earlier.Start.From)}, nil
@@ -53,21 +53,21 @@ func isGone(err error) bool {
 
 // pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
 // data, and stores its place and state digest in the job. It returns notes for the user.
-func (o Opener) pinStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
+func (j Opening) pinStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
 	var skipped strings.Builder
-	c, err := o.readCheckpoint(ctx, runstore.Request{Name: runstore.FollowLink(w.Start.From), Warn: &skipped}, true)
+	c, err := j.Opener.Stores.readCheckpoint(ctx, runstore.Request{Name: runstore.FollowLink(w.Start.From), Warn: &skipped}, true)
 	if err != nil {
 		return nil, err
 	}
 	for line := range strings.Lines(skipped.String()) {
 		notes = append(notes, strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(line, "ringleader: warning:"), "note:")))
 	}
-	notes = append(notes, o.noteUnfinished(ctx, c)...)
+	notes = append(notes, j.Opener.Stores.noteUnfinished(ctx, c)...)
 	state := c.Manifest.State.String()
 	if w.Start.State != "" && w.Start.State != state {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("state digest %s, what.start.state is %s", state, w.Start.State))
 	}
-	now, err := o.readInputs(ctx, *w)
+	now, err := j.Opener.readInputs(ctx, *w)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m training.Trainable)
 	if !recordsInputs(c) {
 		rows = model.MoreRows
 	}
-	fit, err := o.CheckInputs(ctx, c, *w, now, rows)
+	fit, err := j.Opener.CheckInputs(ctx, c, *w, now, rows)
 	if errors.Is(err, model.ErrRows) {
 		err = fmt.Errorf("%w; want a data set from `ringleader data add`, "+
 			"because a checkpoint of an earlier version knows them only by their numbers", err)
@@ -94,7 +94,7 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m training.Trainable)
 		notes = append(notes, grown...)
 	}
 	if w.HasOwnOptimizer() {
-		return notes, o.checkOwnStart(ctx, DescribeProgram(m), c, now != nil)
+		return notes, j.checkOwnStart(ctx, DescribeProgram(m), c, now != nil)
 	}
 	weights, err := model.MatchStart(*w, tensors, fit.Params, nil, now)
 	if err != nil {
@@ -105,13 +105,13 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m training.Trainable)
 
 // noteUnfinished returns a note if a source is the result of a how.stop_at, or a checkpoint of a
 // run that has not completed.
-func (o Opener) noteUnfinished(ctx context.Context, source *Checkpoint) []string {
+func (s Stores) noteUnfinished(ctx context.Context, source *Checkpoint) []string {
 	step := source.Manifest.Step
-	origin, _ := o.ReadOrigin(ctx, source.URL)
+	origin, _ := s.ReadOrigin(ctx, source.URL)
 	if origin == nil || origin.End != nil && origin.End.Complete {
 		return nil
 	}
-	r, err := o.FindRun(ctx, source.URL, nil)
+	r, err := s.FindRun(ctx, source.URL, nil)
 	if err != nil {
 		return nil
 	}

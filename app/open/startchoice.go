@@ -20,6 +20,15 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
+// Starter decides where one job starts: at the beginning, at the checkpoint that the user has
+// named, or where an earlier attempt has stopped. startrule.go has the rule.
+type Starter struct {
+	Opener Opener
+	JobOptions
+	// Predecessors are those of History that the job's directory and store do not show.
+	Predecessors []job.Program
+}
+
 // StartRequest names the first state of a run. If the job's store already has a run from that
 // origin, the job continues that run instead.
 type StartRequest struct {
@@ -54,58 +63,58 @@ type Start struct {
 }
 
 // ChooseStart decides where an opened job starts. warn is as in FindResume.
-func (o Opener) ChooseStart(ctx context.Context, spec job.Spec, r StartRequest, warn io.Writer) (Start, error) {
-	s, err := o.surveyStore(ctx, spec, r)
+func (st Starter) ChooseStart(ctx context.Context, spec job.Spec, r StartRequest, warn io.Writer) (Start, error) {
+	s, err := st.surveyStore(ctx, spec, r)
 	if err != nil {
 		return Start{}, err
 	}
-	return o.followRule(ctx, spec, s, func() (Resume, error) { return o.findResume(ctx, spec, s.StartRequest, warn) })
+	return st.followRule(ctx, spec, s, func() (Resume, error) { return st.findResume(ctx, spec, s.StartRequest, warn) })
 }
 
 // OpenAtStart combines PinData and ChooseStart. They depend on each other: a job that continues
 // takes what.start, its packages and the parts of its stream from its own run, and so does not need
 // its sources. An error of PinData is an *OpenError. The start is zero if only a worker can
 // complete the job.
-func (o Opener) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest, warn io.Writer) (training.Trainable, Start, error) {
-	s, err := o.surveyStore(ctx, *spec, r)
+func (st Starter) OpenAtStart(ctx context.Context, spec *job.Spec, r StartRequest, warn io.Writer) (training.Trainable, Start, error) {
+	s, err := st.surveyStore(ctx, *spec, r)
 	if err != nil {
 		return nil, Start{}, err
 	}
-	if s.denied != nil && !o.Impatient {
+	if s.denied != nil && !st.Impatient {
 		// CheckStore needs the listing too, and must not pass just because the denial has ended.
 		return nil, Start{}, fmt.Errorf("how.store %s: %w", r.Store, s.denied)
 	}
-	o.avoidOwnResult(ctx, &spec.What, s)
-	o.Predecessors = slices.Concat(o.Predecessors, s.listPrograms())
-	o.keepsCopy = r.Resume != "" && !r.Fork
-	m, err := o.openAsContinuation(ctx, spec, s)
+	st.avoidOwnResult(ctx, &spec.What, s)
+	st.Predecessors = slices.Concat(st.Predecessors, s.listPrograms())
+	st.keepsCopy = r.Resume != "" && !r.Fork
+	m, err := st.openAsContinuation(ctx, spec, s)
 	if m == nil && err == nil {
 		if err = r.Missing; err == nil {
-			m, err = o.openResuming(ctx, spec, s.StartRequest)
+			m, err = st.openResuming(ctx, spec, s.StartRequest)
 		}
 	}
 	if err != nil || spec.What.DataDigest == "" {
-		return m, Start{}, o.offerStoredCode(ctx, err, spec.What, s)
+		return m, Start{}, st.offerStoredCode(ctx, err, spec.What, s)
 	}
-	start, err := o.followRule(ctx, *spec, s, func() (Resume, error) { return o.findResume(ctx, *spec, s.StartRequest, warn) })
-	start, err = o.blameHostAtStart(ctx, start, err, spec.What, DescribeProgram(m), s)
+	start, err := st.followRule(ctx, *spec, s, func() (Resume, error) { return st.findResume(ctx, *spec, s.StartRequest, warn) })
+	start, err = st.blameHostAtStart(ctx, start, err, spec.What, DescribeProgram(m), s)
 	if err == nil {
 		isFork := s.Fork && !start.Continues
-		start.Warnings = append(start.Warnings, o.warnAtStart(ctx, spec.What, DescribeProgram(m), start, isFork)...)
-		if o.Copy != nil && start.URL != "" {
-			files := o.Copy
+		start.Warnings = append(start.Warnings, st.warnAtStart(ctx, spec.What, DescribeProgram(m), start, isFork)...)
+		if st.Copy != nil && start.URL != "" {
+			files := st.Copy
 			if opened := DescribeProgram(m); opened != nil && opened.Copy != nil {
 				files = opened.Copy // it lacks the files that have proved to be outputs
 			}
 			start.Warnings = append(start.Warnings, files.WarnOfIgnoredEdits()...)
 		}
 	}
-	return m, start, o.offerStoredCode(ctx, err, spec.What, s)
+	return m, start, st.offerStoredCode(ctx, err, spec.What, s)
 }
 
 // avoidOwnResult keeps a repeated fine-tuning from training on top of its own result. A program's
 // data may have changed unseen, so in a new directory a program only gets a warning.
-func (o Opener) avoidOwnResult(ctx context.Context, w *job.What, s *survey) {
+func (st Starter) avoidOwnResult(ctx context.Context, w *job.What, s *survey) {
 	c := s.findOwnResult(*w)
 	if c == nil {
 		return
@@ -113,7 +122,7 @@ func (o Opener) avoidOwnResult(ctx context.Context, w *job.What, s *survey) {
 	warning := fmt.Sprintf("--start-from %s now stands for this job's own result, %s", s.StartName, path.Base(c.url))
 	if !w.HasProgram() || c.ofAttempt {
 		w.Start.From = c.what.Start.From
-		s.started = o.surveySource(ctx, w.Start.From, s)
+		s.started = st.surveySource(ctx, w.Start.From, s)
 		s.warnings = append(s.warnings, fmt.Sprintf("%s, so the job keeps its recorded source, %s; to train on top of the result, pass --from-scratch in a new --dir or under a new --key", warning, w.Start.From))
 	} else {
 		s.warnings = append(s.warnings, fmt.Sprintf("%s, and a new run trains on top of it; to repeat the earlier run instead, pass --start-from %s", warning, c.what.Start.From))
@@ -126,11 +135,9 @@ type OpenError struct{ Err error }
 func (e *OpenError) Error() string { return e.Err.Error() }
 func (e *OpenError) Unwrap() error { return e.Err }
 
-func (o Opener) openResuming(ctx context.Context, spec *job.Spec, r StartRequest) (training.Trainable, error) {
-	o.Resumed = r.Resume
-	o.Forks = r.Fork
-	o.OwnStore = r.Store
-	m, err := o.PinData(ctx, spec)
+func (st Starter) openResuming(ctx context.Context, spec *job.Spec, r StartRequest) (training.Trainable, error) {
+	history := History{Resumed: r.Resume, Forks: r.Fork, Predecessors: st.Predecessors, ownStore: r.Store}
+	m, err := Opening{st.Opener, st.JobOptions, history}.PinData(ctx, spec)
 	if err != nil {
 		return nil, &OpenError{err}
 	}
@@ -139,12 +146,12 @@ func (o Opener) openResuming(ctx context.Context, spec *job.Spec, r StartRequest
 
 // openAsContinuation opens a job as if it resumed the latest run from its origin. If the job has to
 // be opened as a new run instead, it returns nil and leaves spec unchanged.
-func (o Opener) openAsContinuation(ctx context.Context, spec *job.Spec, s *survey) (training.Trainable, error) {
+func (st Starter) openAsContinuation(ctx context.Context, spec *job.Spec, s *survey) (training.Trainable, error) {
 	for _, c := range s.listOwn(spec.What) {
 		if s.isOutdated(c, spec.LastStep()) {
 			break
 		}
-		if err := o.verifyStored(ctx, s, c); err != nil {
+		if err := st.verifyStored(ctx, s, c); err != nil {
 			return nil, err
 		} else if c.damaged {
 			continue
@@ -154,7 +161,7 @@ func (o Opener) openAsContinuation(ctx context.Context, spec *job.Spec, s *surve
 		if w.Start.From != "" && w.Start.State == "" && c.origin != nil && c.origin.StartFrom == s.StartName {
 			w.Start = c.what.Start
 		}
-		m, err := o.openResuming(ctx, &opened, StartRequest{Resume: c.url, Store: s.Store})
+		m, err := st.openResuming(ctx, &opened, StartRequest{Resume: c.url, Store: s.Store})
 		dependsOnRun := w.Program.Stream || w.Program.Environment != "" || c.what.Start.From != "" || s.Missing != nil
 		if dependsOnRun && !s.isOfDirectory(c) && (err != nil || w.DataDigest != "" && decideStart(opened, &s.situation).from == nil) {
 			return nil, ctx.Err()
@@ -166,20 +173,20 @@ func (o Opener) openAsContinuation(ctx context.Context, spec *job.Spec, s *surve
 }
 
 // decideIntact applies decideStart until it chooses no damaged checkpoint.
-func (o Opener) decideIntact(ctx context.Context, spec job.Spec, s *survey) (verdict, error) {
+func (st Starter) decideIntact(ctx context.Context, spec job.Spec, s *survey) (verdict, error) {
 	for {
 		v := decideStart(spec, &s.situation)
 		switch {
 		case v.from != nil && !v.conflicts && !s.verified[v.from.url]:
-			if err := o.verifyStored(ctx, s, v.from); err != nil {
+			if err := st.verifyStored(ctx, s, v.from); err != nil {
 				return v, err
 			}
 		case v.from != nil && v.from.denied != nil:
 			return v, refuseStart(s.Store, waitForDenied(path.Base(v.from.url), v.from.denied))
-		case v.from == nil && len(s.stored) > 0 && s.stored[0].damaged && !o.Impatient:
+		case v.from == nil && len(s.stored) > 0 && s.stored[0].damaged && !st.Impatient:
 			// The retention of an attempt that still runs may have replaced the checkpoints
 			// meanwhile.
-			again, err := o.surveyStore(ctx, spec, s.StartRequest)
+			again, err := st.surveyStore(ctx, spec, s.StartRequest)
 			if err != nil || slices.EqualFunc(again.stored, s.stored, func(a, b storedCheckpoint) bool { return a.url == b.url }) {
 				return v, err
 			}
@@ -192,12 +199,12 @@ func (o Opener) decideIntact(ctx context.Context, spec job.Spec, s *survey) (ver
 }
 
 // followRule turns the verdict into a Start. findOrigin returns the requested origin.
-func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOrigin func() (Resume, error)) (start Start, err error) {
+func (st Starter) followRule(ctx context.Context, spec job.Spec, s *survey, findOrigin func() (Resume, error)) (start Start, err error) {
 	if a := s.Attempt; a != nil && a.What.Digest() != spec.What.Digest() {
 		return start, exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: not empty: its run has the job digest %s, and this job %s%s; "+
 			"allowed: an empty or new directory, or the same job", a.Dir, a.What.Digest(), spec.What.Digest(), jobview.Describe(spec.What, a.What)))
 	}
-	v, err := o.decideIntact(ctx, spec, s)
+	v, err := st.decideIntact(ctx, spec, s)
 	if err != nil {
 		return start, err
 	}
@@ -206,7 +213,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 	isExplicit := false          // the user has named that run
 	switch {
 	case v.conflicts:
-		_, err := o.FindResume(ctx, spec, v.from.url, false, io.Discard)
+		_, err := st.FindResume(ctx, spec, v.from.url, false, io.Discard)
 		return start, exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: not empty, and its run cannot continue: %w",
 			s.Attempt.Dir, cmp.Or(err, errors.New("an earlier version wrote it; want --resume, and an empty or new directory"))))
 	case v.from != nil:
@@ -232,7 +239,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 		}
 	}
 	if joined == nil {
-		origin.Source, err = o.peekSource(ctx, start.URL)
+		origin.Source, err = st.peekSource(ctx, start.URL)
 		if err != nil { // the directory's name identifies the source too
 			origin.Source.URL = start.URL
 		}
@@ -245,7 +252,7 @@ func (o Opener) followRule(ctx context.Context, spec job.Spec, s *survey, findOr
 		}
 	}
 	if joined != nil && !isExplicit {
-		best, err := o.listBestOfResults(ctx, joined)
+		best, err := st.listBestOfResults(ctx, joined)
 		if err != nil {
 			return start, err
 		}
@@ -327,9 +334,9 @@ func (s *situation) findResumed(resumed Resume) *storedCheckpoint {
 
 // listBestOfResults returns the steps of the best checkpoints of the jobs that have succeeded in
 // the run of c.
-func (o Opener) listBestOfResults(ctx context.Context, c *storedCheckpoint) ([]int64, error) {
+func (st Starter) listBestOfResults(ctx context.Context, c *storedCheckpoint) ([]int64, error) {
 	storeURL, _ := runstore.SplitURL(c.url)
-	store, err := o.OpenStore(ctx, storeURL)
+	store, err := st.Opener.Stores.OpenStore(ctx, storeURL)
 	if err != nil {
 		return nil, err
 	}

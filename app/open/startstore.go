@@ -23,17 +23,17 @@ import (
 
 // readStored adds the checkpoints of a store to a survey. hasAny also counts those below it. limit
 // bounds each request.
-func (o Opener) readStored(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, _ error) {
+func (st Starter) readStored(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, _ error) {
 	opening, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	store, err := o.OpenStore(opening, url)
+	store, err := st.Opener.Stores.OpenStore(opening, url)
 	if err != nil {
 		return false, err
 	}
 	defer store.Close()
 	reader := runstore.Reader{Limit: limit}
 	catalog, err := reader.Read(ctx, store)
-	if errors.Is(err, checkpoints.ErrDenied) && !o.Impatient {
+	if errors.Is(err, checkpoints.ErrDenied) && !st.Impatient {
 		// The permission to list is optional. But an expired token denies all reads for a while.
 		if _, unread := checkpoints.ReadOrigin(opening, store, ""); unread != nil && !checkpoints.IsDamage(unread) {
 			return false, WithStoreCode(fmt.Errorf("%w: %w", job.ErrStartUnknown, err))
@@ -172,12 +172,12 @@ func (s *survey) noteProblems(catalog *runstore.Catalog) {
 }
 
 // verifyStored reads all of a checkpoint, once, and marks it if it is damaged or denied.
-func (o Opener) verifyStored(ctx context.Context, s *survey, c *storedCheckpoint) error {
+func (st Starter) verifyStored(ctx context.Context, s *survey, c *storedCheckpoint) error {
 	if c.damaged || s.verified[c.url] {
 		return nil
 	}
 	err := object.RetryDenied(ctx, func() error {
-		_, err := o.VerifyCheckpoint(ctx, c.url, io.Discard)
+		_, err := st.Opener.Stores.VerifyCheckpoint(ctx, c.url, io.Discard)
 		return err
 	})
 	isDamaged := checkpoints.IsDamage(err)

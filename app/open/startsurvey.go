@@ -29,13 +29,13 @@ type survey struct {
 
 // surveyStore reads what decideStart needs. A store that does not answer is tried again for
 // how.deadlines.store, and is then an error: it must never be taken for an empty one.
-func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) (*survey, error) {
+func (st Starter) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) (*survey, error) {
 	r.ResumeName = strings.TrimRight(cmp.Or(r.ResumeName, r.Resume), "/")
 	r.StartName = strings.TrimRight(cmp.Or(r.StartName, spec.What.Start.From), "/")
 	if name := runname.Parse(r.Resume); name.NeedsLookup() {
 		// The rule has to know if this is a checkpoint of the job's own store.
 		if isOwn, _ := runstore.LocateInStore(name.Run, r.Store); isOwn {
-			url, err := o.Names().Expand(ctx, runstore.Request{Name: r.Resume})
+			url, err := st.Opener.Stores.Names().Expand(ctx, runstore.Request{Name: r.Resume})
 			if object.IsUnread(err) {
 				return nil, fmt.Errorf("--resume %s: %w", r.Resume, err)
 			} else if err == nil {
@@ -50,9 +50,9 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 		stores = append(stores, a.Store)
 	}
 	for _, url := range slices.DeleteFunc(stores, func(url string) bool { return url == "" }) {
-		hasAny, err := o.readPatiently(ctx, url, time.Duration(spec.How.Deadlines.Store), s)
+		hasAny, err := st.readPatiently(ctx, url, time.Duration(spec.How.Deadlines.Store), s)
 		mayNotList := errors.Is(err, checkpoints.ErrDenied) && !errors.Is(err, checkpoints.ErrUnavailable) && !errors.Is(err, job.ErrStartUnknown)
-		if mayNotList && r.Attempt == nil || err != nil && o.Impatient {
+		if mayNotList && r.Attempt == nil || err != nil && st.Impatient {
 			// Then a worker looks again.
 			s.denied = err
 		} else if errors.Is(err, checkpoints.ErrUnavailable) {
@@ -66,7 +66,7 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 		return cmp.Or(cmp.Compare(b.origin.RunNumber(), a.origin.RunNumber()), cmp.Compare(b.step, a.step))
 	})
 	isStore, isInStore := runstore.LocateInStore(r.Resume, r.Store)
-	if s.namesStore = isStore || isInStore; isStore && isEmpty && !r.Fork && !o.Impatient {
+	if s.namesStore = isStore || isInStore; isStore && isEmpty && !r.Fork && !st.Impatient {
 		s.notes = append(s.notes, fmt.Sprintf("--resume %s names the job's own store, which has no checkpoint yet, so the job starts at step 0", r.ResumeName))
 		s.Resume, s.namesStore = "", false
 	}
@@ -74,8 +74,8 @@ func (o Opener) surveyStore(ctx context.Context, spec job.Spec, r StartRequest) 
 		s.ResumeName, s.Fork = "", false
 	}
 	if len(s.stored) > 0 {
-		s.resumed = o.surveySource(ctx, s.Resume, s)
-		s.started = o.surveySource(ctx, spec.What.Start.From, s)
+		s.resumed = st.surveySource(ctx, s.Resume, s)
+		s.started = st.surveySource(ctx, spec.What.Start.From, s)
 	}
 	return s, nil
 }
@@ -90,7 +90,7 @@ func refuseStart(storeURL string, cause error) error {
 func (o Opener) HasRunFrom(ctx context.Context, spec job.Spec, names job.StartNames) bool {
 	var s survey
 	s.FromScratch = true // do not wait for a checkpoint that cannot be read
-	_, err := o.readStored(ctx, spec.How.Store, time.Duration(spec.How.Deadlines.Store), &s)
+	_, err := Starter{Opener: o}.readStored(ctx, spec.How.Store, time.Duration(spec.How.Deadlines.Store), &s)
 	return err == nil && slices.ContainsFunc(s.stored, func(c storedCheckpoint) bool {
 		return c.origin != nil && c.origin.Resume == strings.TrimRight(names.ResumeName, "/") &&
 			c.origin.StartFrom == strings.TrimRight(names.StartName, "/")
@@ -99,8 +99,8 @@ func (o Opener) HasRunFrom(ctx context.Context, spec job.Spec, names job.StartNa
 
 // surveySource is peekSource for a source that a continuing run can do without. It warns if the
 // source exists but cannot be read, because a change of it then goes unnoticed.
-func (o Opener) surveySource(ctx context.Context, name string, s *survey) checkpoints.Source {
-	source, err := o.peekSource(ctx, name)
+func (st Starter) surveySource(ctx context.Context, name string, s *survey) checkpoints.Source {
+	source, err := st.peekSource(ctx, name)
 	if !s.namesStore && (object.IsUnread(err) || errors.Is(err, checkpoints.ErrCorrupt)) {
 		s.warnings = append(s.warnings, fmt.Sprintf("the source cannot be compared with those of earlier runs: %v", err))
 	}
@@ -108,11 +108,11 @@ func (o Opener) surveySource(ctx context.Context, name string, s *survey) checkp
 }
 
 // peekSource returns the checkpoint that a name stands for. The empty name has the zero Source.
-func (o Opener) peekSource(ctx context.Context, name string) (checkpoints.Source, error) {
+func (st Starter) peekSource(ctx context.Context, name string) (checkpoints.Source, error) {
 	if name == "" {
 		return checkpoints.Source{}, nil
 	}
-	c, err := o.readNamed(ctx, runstore.Request{Name: name}, func(store checkpoints.Store, c *Checkpoint) (err error) {
+	c, err := st.Opener.Stores.readNamed(ctx, runstore.Request{Name: name}, func(store checkpoints.Store, c *Checkpoint) (err error) {
 		c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, c.dir)
 		return err
 	})
@@ -122,13 +122,13 @@ func (o Opener) peekSource(ctx context.Context, name string) (checkpoints.Source
 	return checkpoints.Source{URL: c.URL, Job: c.Manifest.Job.String(), State: c.Manifest.State.String()}, nil
 }
 
-func (o Opener) readPatiently(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, err error) {
+func (st Starter) readPatiently(ctx context.Context, url string, limit time.Duration, s *survey) (hasAny bool, err error) {
 	for began := time.Now(); ; {
-		hasAny, err = o.readStored(ctx, url, limit, s)
+		hasAny, err = st.readStored(ctx, url, limit, s)
 		if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, checkpoints.ErrUnavailable) {
 			err = WithStoreCode(fmt.Errorf("%w: %w", checkpoints.ErrUnavailable, err))
 		}
-		if !errors.Is(err, checkpoints.ErrUnavailable) || o.Impatient || time.Since(began) >= limit {
+		if !errors.Is(err, checkpoints.ErrUnavailable) || st.Impatient || time.Since(began) >= limit {
 			return hasAny, err
 		}
 		select {

@@ -36,11 +36,11 @@ func locateRecord(store checkpoints.Store, record job.StoredFiles) job.StoredFil
 
 // ReadCopy returns the stored files of a checkpoint's program, or nil. If the checkpoint should
 // have some, a warning says why they cannot be used. Only a store that is away is an error.
-func (o Opener) ReadCopy(ctx context.Context, c *Checkpoint) (files *project.Copy, warnings []string, _ error) {
+func (s Stores) ReadCopy(ctx context.Context, c *Checkpoint) (files *project.Copy, warnings []string, _ error) {
 	if !c.Job.What.HasProgram() || c.Job.What.Program.Archive != "" {
 		return nil, nil, nil
 	}
-	store, dir, err := o.reopenCheckpoint(ctx, c)
+	store, dir, err := s.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -59,31 +59,21 @@ func (o Opener) ReadCopy(ctx context.Context, c *Checkpoint) (files *project.Cop
 	return nil, []string{project.WarnOfUnreadable(url, err)}, nil
 }
 
-// WithCopyOf returns an opener whose programs load from the stored files of a checkpoint.
-func (o Opener) WithCopyOf(ctx context.Context, c *Checkpoint) (Opener, error) {
-	files, warnings, err := o.ReadCopy(ctx, c)
-	for _, warning := range warnings {
-		o.printNote(warning)
-	}
-	o.Copy = files
-	return o, err
-}
-
-func (o Opener) printNote(text string) {
-	if o.Warn != nil {
-		fmt.Fprintln(o.Warn, "note:", printable.Escape(text))
+func (s Stores) printNote(text string) {
+	if s.Warn != nil {
+		fmt.Fprintln(s.Warn, "note:", printable.Escape(text))
 	}
 }
 
 // WriteCopy writes a program's files to the store of a local run, and returns their record. It
 // replaces an archive of the same name, which may be damaged.
-func (o Opener) WriteCopy(ctx context.Context, storeURL string, files *project.Copy) (job.StoredFiles, error) {
+func (s Stores) WriteCopy(ctx context.Context, storeURL string, files *project.Copy) (job.StoredFiles, error) {
 	archive := files.Archive()
 	packed, err := archive.Pack()
 	if err != nil {
 		return job.StoredFiles{}, err
 	}
-	store, err := o.OpenStore(ctx, storeURL)
+	store, err := s.OpenStore(ctx, storeURL)
 	if err != nil {
 		return job.StoredFiles{}, err
 	}
@@ -150,22 +140,22 @@ func (r *Replayable) readTrainedWith(ctx context.Context, dir string) (record jo
 }
 
 // warnAtStart compares an opened job with the checkpoint at which it starts. opened may be nil.
-func (o Opener) warnAtStart(ctx context.Context, w job.What, opened *program.Description, start Start, isFork bool) []string {
+func (st Starter) warnAtStart(ctx context.Context, w job.What, opened *program.Description, start Start, isFork bool) []string {
 	if start.URL == "" || !isFork && opened == nil {
 		return nil
 	}
-	c, err := o.PeekCheckpoint(ctx, start.URL)
+	c, err := st.Opener.Stores.PeekCheckpoint(ctx, start.URL)
 	if err != nil {
 		return nil // Go programs may store any JSON as their job
 	}
 	if isFork {
-		return o.warnOfFork(ctx, w, c)
+		return st.warnOfFork(ctx, w, c)
 	}
-	if w.Program.Archive != "" || o.files.Archive != "" {
+	if w.Program.Archive != "" || st.files.Archive != "" {
 		return nil // the program has not run from this machine's disk
 	}
 	c.run = start.run
-	before, warnings, _ := o.ReadCopy(ctx, c) // the workers compare the copies too
+	before, warnings, _ := st.Opener.Stores.ReadCopy(ctx, c) // the workers compare the copies too
 	if before == nil {
 		return warnings
 	}
@@ -183,21 +173,21 @@ func (o Opener) warnAtStart(ctx context.Context, w job.What, opened *program.Des
 
 // offerStoredCode completes the refusal of a job whose files have changed since its run was
 // trained. The refusal may be nil.
-func (o Opener) offerStoredCode(ctx context.Context, refusal error, w job.What, s *survey) error {
+func (st Starter) offerStoredCode(ctx context.Context, refusal error, w job.What, s *survey) error {
 	run := s.Resume
 	if own := s.listOwn(w); len(own) > 0 {
 		run = own[0].url
 	} else if s.Fork {
 		return refusal
 	}
-	if refusal == nil || run == "" || !o.StoresFiles || o.Copy != nil || exitcode.Of(ctx, refusal) != exitcode.Input {
+	if refusal == nil || run == "" || !st.StoresFiles || st.Copy != nil || exitcode.Of(ctx, refusal) != exitcode.Input {
 		return refusal
 	}
-	c, err := o.PeekResumed(ctx, run, s.Store)
+	c, err := st.Opener.Stores.PeekResumed(ctx, run, s.Store)
 	if err != nil {
 		return refusal
 	}
-	before, _, _ := o.ReadCopy(ctx, c) // without a copy there is nothing to offer
+	before, _, _ := st.Opener.Stores.ReadCopy(ctx, c) // without a copy there is nothing to offer
 	if before == nil {
 		return refusal
 	}

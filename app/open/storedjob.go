@@ -15,7 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// ReadStoredRun returns the job of a checkpoint, and its stored files for Opener.Copy.
+// ReadStoredRun returns the job of a checkpoint, and its stored files for JobOptions.Copy.
 // They are nil if set asks for today's files, by changing the program's file, text or project.
 func (o Opener) ReadStoredRun(ctx context.Context, set []string, r StartRequest) (_ job.Spec, _ *project.Copy, notes []string, _ error) {
 	spec, c, notes, err := o.readStoredJob(ctx, set, r)
@@ -26,9 +26,9 @@ func (o Opener) ReadStoredRun(ctx context.Context, set []string, r StartRequest)
 	if now.File != was.File || now.Source != was.Source || now.Project != was.Project || now.Include != was.Include {
 		return spec, nil, notes, nil
 	}
-	files, warnings, err := o.ReadCopy(ctx, c)
+	files, warnings, err := o.Stores.ReadCopy(ctx, c)
 	for _, warning := range warnings {
-		o.printNote(warning) // at once, since it may explain why the program does not load
+		o.Stores.printNote(warning) // at once, since it may explain why the program does not load
 	}
 	if files != nil {
 		files.Record.OnCluster = false // the new job's leader decides that
@@ -41,9 +41,9 @@ func (o Opener) ReadStoredRun(ctx context.Context, set []string, r StartRequest)
 
 func (o Opener) readStoredJob(ctx context.Context, set []string, r StartRequest) (_ job.Spec, _ *Checkpoint, notes []string, _ error) {
 	run := r.Resume
-	c, err := o.PeekResumed(ctx, run, r.Store)
+	c, err := o.Stores.PeekResumed(ctx, run, r.Store)
 	if r.Store != "" {
-		own, _ := o.PeekResumed(ctx, r.Store, r.Store) // surveyStore reports a store's errors
+		own, _ := o.Stores.PeekResumed(ctx, r.Store, r.Store) // surveyStore reports a store's errors
 		if c == nil || own != nil && o.isReplaced(ctx, c, own, r) {
 			c = own
 		}
@@ -55,7 +55,7 @@ func (o Opener) readStoredJob(ctx context.Context, set []string, r StartRequest)
 		return job.Spec{}, nil, nil, exitcode.With(exitcode.Usage, fmt.Errorf("--resume %s: its job has a program, "+
 			"which is code of those who trained it; run it with --allow-programs, or name a job file", run))
 	}
-	o.preferProjectCopy(ctx, c)
+	o.Stores.preferProjectCopy(ctx, c)
 	spec, was := c.Job, &c.Job.What
 	w, p := &spec.What, &spec.What.Program
 	spec.How.Store, spec.How.Secrets, spec.How.StopAt = "", "", 0
@@ -87,7 +87,7 @@ func (o Opener) readStoredJob(ctx context.Context, set []string, r StartRequest)
 // isReplaced reports whether the run of own began with the same request, at a time when the name of
 // its source stood for another job.
 func (o Opener) isReplaced(ctx context.Context, source, own *Checkpoint, r StartRequest) bool {
-	store, dir, err := o.reopenCheckpoint(ctx, own)
+	store, dir, err := o.Stores.reopenCheckpoint(ctx, own)
 	if err != nil {
 		return false
 	}

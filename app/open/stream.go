@@ -13,34 +13,34 @@ import (
 
 // openOrigin returns the checkpoint whose stream a job continues, or nil, and the step at which the
 // job begins. The caller closes the origin's store.
-func (o Opener) openOrigin(ctx context.Context, w *job.What) (*program.Origin, ringleader.Step, error) {
-	if !w.Program.Stream || o.Resumed == "" {
+func (j Opening) openOrigin(ctx context.Context, w *job.What) (*program.Origin, ringleader.Step, error) {
+	if !w.Program.Stream || j.Resumed == "" {
 		return nil, 0, nil
 	}
-	c, err := o.VerifyCheckpoint(ctx, o.Resumed, io.Discard) // FindResume names damaged ones
+	c, err := j.Opener.Stores.readCheckpoint(ctx, j.newRequest(j.Resumed, io.Discard), false) // FindResume names damaged ones
 	if err != nil {
 		return nil, 0, err
 	}
-	if o.readJob(ctx, c) != nil || !c.Job.What.Program.Stream { // Go programs may store any JSON
+	if j.Opener.Stores.readJob(ctx, c) != nil || !c.Job.What.Program.Stream { // Go programs may store any JSON
 		return nil, c.Manifest.Step, nil
 	}
-	store, dir, err := o.reopenCheckpoint(ctx, c)
+	store, dir, err := j.Opener.Stores.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, 0, err
 	}
 	positions, err := checkpoints.ReadPositions(ctx, store, dir, c.Manifest)
-	if err != nil || positions == nil && o.Forks { // such a fork has nothing to go on from
+	if err != nil || positions == nil && j.Forks { // such a fork has nothing to go on from
 		store.Close()
 		return nil, c.Manifest.Step, WithStoreCode(err)
 	}
-	origin := &program.Origin{What: c.Job.What, State: c.Manifest.State, Positions: positions, Store: store, Fork: o.Forks}
+	origin := &program.Origin{What: c.Job.What, State: c.Manifest.State, Positions: positions, Store: store, Fork: j.Forks}
 	return origin, c.Manifest.Step, nil
 }
 
 // useRun returns a function like training.Host.UseStore for the run of a checkpoint.
-func (o Opener) useRun(c *Checkpoint) func(context.Context, func(context.Context, checkpoints.Store) error) error {
+func (s Stores) useRun(c *Checkpoint) func(context.Context, func(context.Context, checkpoints.Store) error) error {
 	return func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
-		store, _, err := o.reopenCheckpoint(ctx, c)
+		store, _, err := s.reopenCheckpoint(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -52,12 +52,12 @@ func (o Opener) useRun(c *Checkpoint) func(context.Context, func(context.Context
 // StoreParts writes the list of a stream's parts to the store of a local run. d, which may be nil,
 // describes the program that PinData has opened for the job. In a cluster a worker writes the list:
 // see job.Pin.File.
-func (o Opener) StoreParts(ctx context.Context, spec job.Spec, d *program.Description) error {
+func (s Stores) StoreParts(ctx context.Context, spec job.Spec, d *program.Description) error {
 	file, err := d.PackParts(&spec.What)
 	if err != nil || file.Name == "" {
 		return err
 	}
-	store, err := o.OpenStore(ctx, spec.How.Store)
+	store, err := s.OpenStore(ctx, spec.How.Store)
 	if err == nil {
 		defer store.Close()
 		err = checkpoints.WriteObject(ctx, store, file.Name, []byte(file.Content), false)
@@ -70,8 +70,8 @@ func (o Opener) StoreParts(ctx context.Context, spec job.Spec, d *program.Descri
 
 // ReadPasses returns the lowest and the highest pass of the shards in the checkpoint of a stream,
 // from 1 on, or nil.
-func (o Opener) ReadPasses(ctx context.Context, storeURL, dir string) []int64 {
-	store, err := o.OpenStore(ctx, storeURL)
+func (s Stores) ReadPasses(ctx context.Context, storeURL, dir string) []int64 {
+	store, err := s.OpenStore(ctx, storeURL)
 	if err != nil {
 		return nil
 	}

@@ -153,7 +153,7 @@ func (w *world) Prune(keep int) {
 func (w *world) Keep(name string) (undo func()) {
 	ctx := w.t.Context()
 	if !runmodel.IsKey(name) {
-		run, err := open.Opener{Relayed: w.store}.Names().Resolve(ctx, runstore.Request{Name: storeURL + "/" + name})
+		run, err := w.relayStore().Names().Resolve(ctx, runstore.Request{Name: storeURL + "/" + name})
 		must(w.t, err)
 		mark, err := run.Keep(ctx)
 		must(w.t, err)
@@ -205,14 +205,14 @@ func (w *world) Resolve(name string) (result runmodel.Result) {
 		return runmodel.Result{Final: state.NewestCheckpoint(j).GetDirectory(), Best: state.BestCheckpoint(j).GetDirectory()}
 	}
 	url := w.locate(name)
-	opener := open.Opener{Relayed: w.store}
+	opener := open.Opener{Stores: w.relayStore()}
 	if w.isDamaged { // only then is it worth reading the files
-		if c, err := opener.VerifyCheckpoint(w.t.Context(), url, io.Discard); err == nil {
+		if c, err := opener.Stores.VerifyCheckpoint(w.t.Context(), url, io.Discard); err == nil {
 			result.Final = path.Base(c.URL)
 		}
 		return result
 	}
-	run, err := opener.FindRun(w.t.Context(), url, nil)
+	run, err := opener.Stores.FindRun(w.t.Context(), url, nil)
 	must(w.t, err)
 	if i := slices.IndexFunc(run.Checkpoints, func(f checkpoints.Found) bool { return f.Committed }); i >= 0 {
 		result.Final = run.Checkpoints[i].Dir
@@ -238,7 +238,7 @@ func (w *world) ReadOutput(name string) (text string, isWarned bool) {
 		must(w.t, err)
 		request.Job = &rpcpb.JobInfo{Run: int32(origin.Run)}
 	}
-	number := open.Opener{Relayed: w.store}.Names().FindNumber(w.t.Context(), request)
+	number := w.relayStore().Names().FindNumber(w.t.Context(), request)
 	files, err := outputs.ListOfRun(w.t.Context(), w.store, number)
 	must(w.t, err)
 	return string(w.store.Bytes("outputs/" + outputName)), len(files) > 0 && files[0].Warning != ""
@@ -279,10 +279,15 @@ func (w *world) TrainUndisturbed(c runmodel.Command, in runmodel.Inputs) (result
 	return result
 }
 
+// relayStore returns stores in which the world's store, and others, stand for their URLs.
+func (w *world) relayStore(others ...checkpoints.Store) open.Stores {
+	return open.Stores{Relayed: append([]checkpoints.Store{w.store}, others...)}
+}
+
 // describe returns what the flags and the job file of a command say.
 func (w *world) describe(c runmodel.Command, in runmodel.Inputs) (open.Opener, job.Spec, open.StartRequest) {
 	source := memoryStore{w.shared.sources[in.Source], "/memory/source-" + c.Source}
-	opener := open.Opener{Relayed: w.store, MoreRelayed: []checkpoints.Store{source}, Programs: true, Cache: filepath.Join(w.shared.dir, "cache")}
+	opener := open.Opener{Stores: w.relayStore(source), Programs: true, Cache: filepath.Join(w.shared.dir, "cache")}
 	spec := w.shared.jobs[w.kind]
 	spec.How.StopAt = int64(c.StopAt)
 	spec.How.Checkpoint.KeepBest = c.KeepBest
@@ -356,8 +361,8 @@ func (w *world) startLocally(g *gang, request open.StartRequest) error {
 	ctx := w.t.Context()
 	dir := filepath.Join(w.dir, g.command.Name)
 	request.Attempt = open.ReadAttempt(dir)
-	_, start, err := g.opener.OpenAtStart(ctx, &g.spec, request, io.Discard)
-	if err = cmp.Or(err, g.opener.CheckStore(ctx, g.spec)); err != nil {
+	_, start, err := (open.Starter{Opener: g.opener}).OpenAtStart(ctx, &g.spec, request, io.Discard)
+	if err = cmp.Or(err, g.opener.Stores.CheckStore(ctx, g.spec)); err != nil {
 		return err
 	}
 	g.outcome.Notes = strings.Join(slices.Concat(start.Notes, start.Warnings), "\n")
@@ -371,7 +376,7 @@ func (w *world) startLocally(g *gang, request open.StartRequest) error {
 	}
 	g.cluster = newToyCluster(w.t)
 	g.submit(start.URL, start.Step, request.Fork && !start.Continues, &logpb.JobSubmitted{
-		Start: &logpb.Start{Origin: origin}, Earlier: describeEarlier(g.opener.FindEarlier(ctx, g.spec, start.Resume)),
+		Start: &logpb.Start{Origin: origin}, Earlier: describeEarlier(g.opener.Stores.FindEarlier(ctx, g.spec, start.Resume)),
 	})
 	return os.WriteFile(filepath.Join(dir, open.RunJob), g.job().Spec, 0o600)
 }

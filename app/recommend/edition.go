@@ -96,7 +96,7 @@ func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
 	if err != nil || meta.Origin == "" && meta.ListingKey() == "" {
 		return p, err
 	}
-	store, err := e.opener.OpenStore(ctx, p.data)
+	store, err := e.opener.Stores.OpenStore(ctx, p.data)
 	if err != nil {
 		return p, err
 	}
@@ -128,10 +128,10 @@ func (e *editions) loadNext(ctx context.Context) (*server.Edition, error) {
 	if err != nil || p == e.current.places {
 		return nil, err
 	}
-	attempt := fmt.Sprint(p) + stampData(ctx, e.opener, p.data)
+	attempt := fmt.Sprint(p) + stampData(ctx, e.opener.Stores, p.data)
 	for _, run := range []string{p.model, p.ranker} {
 		if run != "" {
-			attempt += " " + stampRun(ctx, e.opener, run)
+			attempt += " " + stampRun(ctx, e.opener.Stores, run)
 		}
 	}
 	if attempt == e.refused {
@@ -164,7 +164,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 	var first *open.Checkpoint
 	if p.model != "" {
 		next.model = &modelSource{
-			opener: e.opener.Following(e.warn), flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
+			opener: e.followingOpener(), flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
 			serving: e.current != nil, embeddings: o.Embeddings, score: o.Score,
 		}
 		if first, err = next.model.readNewest(ctx); err != nil {
@@ -195,10 +195,17 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 		}
 	}
 	if p.ranker != "" {
-		next.ranker = &modelSource{opener: e.opener.Following(e.warn), flag: "ranker", runURL: p.ranker, data: next.Data, ranker: true, warn: e.warn}
+		next.ranker = &modelSource{opener: e.followingOpener(), flag: "ranker", runURL: p.ranker, data: next.Data, ranker: true, warn: e.warn}
 		next.Ranker, err = next.ranker.loadFirst(ctx)
 	}
 	return next, err
+}
+
+// followingOpener returns an opener for one modelSource: see open.Stores.Following.
+func (e *editions) followingOpener() open.Opener {
+	following := e.opener
+	following.Stores = e.opener.Stores.Following(e.warn)
+	return following
 }
 
 // checkData refuses a data set that lacks what the ranker needs, or most of what the server has.

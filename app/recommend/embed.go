@@ -115,12 +115,12 @@ func Embed(ctx context.Context, opener open.Opener, o EmbedOptions, warn io.Writ
 			return nil, err
 		}
 	}
-	if options.Out, err = opener.OpenStore(ctx, o.Out); err != nil {
+	if options.Out, err = opener.Stores.OpenStore(ctx, o.Out); err != nil {
 		return nil, err
 	}
 	defer options.Out.Close()
 	if o.From != "" {
-		if options.From, err = opener.OpenStore(ctx, o.From); err != nil {
+		if options.From, err = opener.Stores.OpenStore(ctx, o.From); err != nil {
 			return nil, err
 		}
 		defer options.From.Close()
@@ -140,7 +140,7 @@ func Embed(ctx context.Context, opener open.Opener, o EmbedOptions, warn io.Writ
 
 // loadEmbeddingModel loads the checkpoint of --checkpoint. It refuses a ranking model.
 func loadEmbeddingModel(ctx context.Context, opener open.Opener, checkpointURL string, warn io.Writer) (*open.Checkpoint, error) {
-	c, err := opener.LoadCheckpointWithJob(ctx, checkpointURL, warn)
+	c, err := opener.Stores.LoadCheckpointWithJob(ctx, checkpointURL, warn)
 	if err == nil {
 		err = opener.CheckModel(c)
 	}
@@ -155,7 +155,7 @@ func loadEmbeddingModel(ctx context.Context, opener open.Opener, checkpointURL s
 
 // addScores adds the learned score, and the terms with what they know about items.
 func addScores(ctx context.Context, opener open.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer) error {
-	stored, err := readTerms(ctx, opener, f.Checkpoint)
+	stored, err := readTerms(ctx, opener.Stores, f.Checkpoint)
 	if err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func addScores(ctx context.Context, opener open.Opener, f *fitted, sample *datas
 			printNotes(warn, storedTermsWin)
 		}
 	}
-	o.Terms, err = f.chooseTerms(ctx, opener, towers, warn)
+	o.Terms, err = f.chooseTerms(ctx, opener.Stores, towers, warn)
 	if err != nil {
 		return err
 	}

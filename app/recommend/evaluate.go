@@ -93,7 +93,7 @@ func (o *EvaluateOptions) addScore(ctx context.Context, opener open.Opener, f *f
 	score, m := o.Score, options.Data.Meta()
 	if o.TermsBeforeCut {
 		score = cmp.Or(score, TermsScore)
-	} else if err := f.addStoredTerms(ctx, opener, options, warn); err != nil {
+	} else if err := f.addStoredTerms(ctx, opener.Stores, options, warn); err != nil {
 		return err
 	}
 	if o.TowersOnly {

@@ -12,7 +12,7 @@ import (
 func TestEvaluate(t *testing.T) {
 	data, run := untrainedRun(t)
 	var notes strings.Builder
-	c, err := opener.LoadCheckpointWithJob(t.Context(), run, &notes)
+	c, err := opener.Stores.LoadCheckpointWithJob(t.Context(), run, &notes)
 	noError(t, err)
 	r, err := Evaluate(t.Context(), opener, c, EvaluateOptions{Data: data, Staleness: []evaluation.Staleness{evaluation.Once, evaluation.Daily}}, &notes)
 	noError(t, err)

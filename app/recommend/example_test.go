@@ -12,8 +12,8 @@ import (
 
 // A program evaluates the newest checkpoint of a run.
 func ExampleEvaluate() {
-	ctx, opener := context.Background(), open.Opener{Getenv: os.Getenv}
-	checkpoint, err := opener.LoadCheckpointWithJob(ctx, "run", os.Stderr)
+	ctx, opener := context.Background(), open.Opener{Stores: open.Stores{Getenv: os.Getenv}}
+	checkpoint, err := opener.Stores.LoadCheckpointWithJob(ctx, "run", os.Stderr)
 	if err != nil {
 		log.Fatal(err)
 	}

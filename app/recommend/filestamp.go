@@ -37,8 +37,8 @@ func stampFiles(ctx context.Context, store checkpoints.Store, folders ...string)
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-func stampData(ctx context.Context, opener open.Opener, dataURL string) string {
-	store, err := opener.OpenStore(ctx, dataURL)
+func stampData(ctx context.Context, stores open.Stores, dataURL string) string {
+	store, err := stores.OpenStore(ctx, dataURL)
 	if err != nil {
 		return blindStamp()
 	}
@@ -48,8 +48,8 @@ func stampData(ctx context.Context, opener open.Opener, dataURL string) string {
 
 // stampRun covers the files from which a model of a run can be loaded. It leaves out the rest of
 // the store, which changes all the time while the run trains.
-func stampRun(ctx context.Context, opener open.Opener, runURL string) string {
-	run, err := opener.FindRun(ctx, runURL, nil)
+func stampRun(ctx context.Context, stores open.Stores, runURL string) string {
+	run, err := stores.FindRun(ctx, runURL, nil)
 	if err != nil {
 		return blindStamp()
 	}

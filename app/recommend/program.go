@@ -14,13 +14,9 @@ import (
 // openProgram opens the program of a checkpoint. It notes that the program was trained on another
 // data set.
 func openProgram(ctx context.Context, opener open.Opener, c *open.Checkpoint, data *dataset.Dataset, warn io.Writer) (*program.Program, error) {
-	opener, err := opener.WithCopyOf(ctx, c)
+	p, err := opener.OpenProgram(ctx, c, data)
 	if err != nil {
 		return nil, err
-	}
-	p, err := opener.OpenProgram(ctx, c.Job, data)
-	if err != nil {
-		return nil, fmt.Errorf("open the program of %s: %w", c.URL, err)
 	}
 	if p.Fingerprint != c.Job.What.DataDigest {
 		fmt.Fprintln(warn, "ringleader: note: the program was trained on another data set, or gives other first parameters here")

@@ -54,7 +54,7 @@ func Recommend(ctx context.Context, opener open.Opener, o RecommendOptions, warn
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
 	lists := serving.ListOptions{PartUsers: o.PartUsers, Share: share, Shares: shares}
-	if lists.Out, err = opener.OpenStore(ctx, o.Out); err != nil {
+	if lists.Out, err = opener.Stores.OpenStore(ctx, o.Out); err != nil {
 		return nil, err
 	}
 	defer lists.Out.Close()

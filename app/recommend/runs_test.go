@@ -23,7 +23,7 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-var opener = open.Opener{Getenv: func(string) string { return "" }}
+var opener = open.Opener{Stores: open.Stores{Getenv: func(string) string { return "" }}}
 
 // untrainedRun makes a data set, and a store with a checkpoint at step 1 of an untrained model.
 func untrainedRun(t *testing.T) (data, store string) {
@@ -53,7 +53,7 @@ func untrainedRun(t *testing.T) (data, store string) {
 // writeCheckpoint writes a state into a store, and returns the checkpoint's directory.
 func writeCheckpoint(t *testing.T, storeDir string, state *checkpoints.State, spec job.Spec) string {
 	t.Helper()
-	store, err := opener.OpenStore(t.Context(), storeDir)
+	store, err := opener.Stores.OpenStore(t.Context(), storeDir)
 	noError(t, err)
 	defer store.Close()
 	text, err := job.Canonical(spec)
@@ -67,7 +67,7 @@ func writeCheckpoint(t *testing.T, storeDir string, state *checkpoints.State, sp
 // checkpoint's directory.
 func writeNextState(t *testing.T, run, storeDir string) string {
 	t.Helper()
-	c, err := opener.LoadCheckpointWithJob(t.Context(), run, io.Discard)
+	c, err := opener.Stores.LoadCheckpointWithJob(t.Context(), run, io.Discard)
 	noError(t, err)
 	state := c.State
 	last := &state.Params[len(state.Params)-1]

@@ -102,7 +102,7 @@ func TestServeAnnouncesOnlyARealFit(t *testing.T) {
 	if !announces() {
 		t.Error("the server fitted a score without saying so")
 	}
-	c, err := opener.LoadCheckpoint(t.Context(), run, io.Discard)
+	c, err := opener.Stores.LoadCheckpoint(t.Context(), run, io.Discard)
 	noError(t, err)
 	terms := filepath.Join(run, termsName(c))
 	noError(t, os.MkdirAll(filepath.Dir(terms), 0o755))
@@ -174,7 +174,7 @@ func TestReloadOtherData(t *testing.T) {
 	if notes.Len() > 0 {
 		t.Errorf("note for the same data: %s", &notes)
 	}
-	c, err := opener.LoadCheckpointWithJob(t.Context(), run, io.Discard)
+	c, err := opener.Stores.LoadCheckpointWithJob(t.Context(), run, io.Discard)
 	noError(t, err)
 	spec := c.Job
 	spec.What.DataDigest = strings.Repeat("ab", 32)

@@ -65,11 +65,11 @@ func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
 	if s == nil {
 		return nil, nil
 	}
-	newest, err := findNewest(ctx, s.opener, s.runURL)
+	newest, err := findNewest(ctx, s.opener.Stores, s.runURL)
 	if err != nil {
 		return nil, err
 	}
-	hasChanged := s.newest.stamp != "" && s.newest.stamp != stampRun(ctx, s.opener, s.runURL)
+	hasChanged := s.newest.stamp != "" && s.newest.stamp != stampRun(ctx, s.opener.Stores, s.runURL)
 	if newest == s.newest.dir && !hasChanged {
 		return s.retryEmbeddings(ctx), nil
 	}
@@ -98,8 +98,8 @@ func (s *modelSource) retryEmbeddings(ctx context.Context) *server.Model {
 }
 
 // findNewest returns the directory of the newest checkpoint of the run.
-func findNewest(ctx context.Context, opener open.Opener, runURL string) (string, error) {
-	run, err := opener.FindRun(ctx, runURL, nil) // loading the checkpoint warns
+func findNewest(ctx context.Context, stores open.Stores, runURL string) (string, error) {
+	run, err := stores.FindRun(ctx, runURL, nil) // loading the checkpoint warns
 	if err != nil {
 		return "", err
 	}
@@ -136,12 +136,12 @@ func (s *modelSource) loadNewest(ctx context.Context) (*server.Model, error) {
 
 // readNewest reads the newest good checkpoint, and refuses one of the wrong kind.
 func (s *modelSource) readNewest(ctx context.Context) (_ *open.Checkpoint, err error) {
-	dir, err := findNewest(ctx, s.opener, s.runURL)
+	dir, err := findNewest(ctx, s.opener.Stores, s.runURL)
 	if err != nil {
 		return nil, err
 	}
-	stamp := stampRun(ctx, s.opener, s.runURL)
-	c, err := s.opener.LoadCheckpointWithJob(ctx, s.runURL, s.warn)
+	stamp := stampRun(ctx, s.opener.Stores, s.runURL)
+	c, err := s.opener.Stores.LoadCheckpointWithJob(ctx, s.runURL, s.warn)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +200,7 @@ func (s *modelSource) chooseScore(ctx context.Context, f *fitted) (scoreChoice, 
 	if s.towersOnly || s.ranker {
 		return scoreChoice{towersOnly: true}, nil
 	}
-	stored, err := readTerms(ctx, s.opener, f.Checkpoint)
+	stored, err := readTerms(ctx, s.opener.Stores, f.Checkpoint)
 	if err != nil {
 		return scoreChoice{}, err
 	}
@@ -254,7 +254,7 @@ func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model, choic
 	if s.embeddings == "" {
 		return nil
 	}
-	store, err := s.opener.OpenStore(ctx, s.embeddings)
+	store, err := s.opener.Stores.OpenStore(ctx, s.embeddings)
 	if err != nil {
 		return err
 	}
@@ -304,7 +304,7 @@ func (s *modelSource) close() {
 }
 
 func (s *modelSource) chooseTerms(ctx context.Context, f *fitted, m *server.Model, o evaluation.Options, warn io.Writer) (err error) {
-	m.Terms, err = f.chooseTerms(ctx, s.opener, o, warn)
+	m.Terms, err = f.chooseTerms(ctx, s.opener.Stores, o, warn)
 	if err == nil && m.Terms == nil {
 		fmt.Fprintln(s.warn, "ringleader: note: the data set has too few held-out users to choose the terms of the score: "+
 			"the model's towers score alone"+wantUsersForTerms)

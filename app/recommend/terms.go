@@ -50,8 +50,8 @@ func termsName(c *open.Checkpoint) string {
 
 // openTermsStore opens the store with the terms of a checkpoint. A renamed copy keeps them in its
 // own folder, and so does a checkpoint whose terms an earlier version stored through a link.
-func openTermsStore(ctx context.Context, opener open.Opener, c *open.Checkpoint) (checkpoints.Store, error) {
-	store, dir, err := opener.OpenRun(ctx, c.URL)
+func openTermsStore(ctx context.Context, stores open.Stores, c *open.Checkpoint) (checkpoints.Store, error) {
+	store, dir, err := stores.OpenRun(ctx, c.URL)
 	if err != nil {
 		return nil, err
 	}
@@ -65,12 +65,12 @@ func openTermsStore(ctx context.Context, opener open.Opener, c *open.Checkpoint)
 		}
 	}
 	store.Close()
-	return opener.OpenStore(ctx, c.URL)
+	return stores.OpenStore(ctx, c.URL)
 }
 
 // readTerms returns the stored terms of a checkpoint, which are empty if it has none.
-func readTerms(ctx context.Context, opener open.Opener, c *open.Checkpoint) (t StoredTerms, err error) {
-	store, err := openTermsStore(ctx, opener, c)
+func readTerms(ctx context.Context, stores open.Stores, c *open.Checkpoint) (t StoredTerms, err error) {
+	store, err := openTermsStore(ctx, stores, c)
 	if err != nil {
 		return t, err
 	}
@@ -94,8 +94,8 @@ func readTerms(ctx context.Context, opener open.Opener, c *open.Checkpoint) (t S
 }
 
 // addStoredTerms tells an evaluation which terms a model has, or else on which days to choose them.
-func (f *fitted) addStoredTerms(ctx context.Context, opener open.Opener, o *evaluation.Options, warn io.Writer) error {
-	stored, err := readTerms(ctx, opener, f.Checkpoint)
+func (f *fitted) addStoredTerms(ctx context.Context, stores open.Stores, o *evaluation.Options, warn io.Writer) error {
+	stored, err := readTerms(ctx, stores, f.Checkpoint)
 	o.Terms, o.TrainedUntilMS = stored.Terms, f.trainedUntilMS
 	o.RewindVectors = f.rewindVectors(o.Data, warn)
 	if n := len(stored.Days); n > 0 && o.Terms != nil {
@@ -125,9 +125,9 @@ func (f *fitted) rewindVectors(sample *dataset.Dataset, warn io.Writer) func(con
 
 // chooseTerms returns the terms with which a model is served, or nil if there are too few users to
 // choose them. o has the sample of users, the device, the threads and the towers of a program.
-func (f *fitted) chooseTerms(ctx context.Context, opener open.Opener, o evaluation.Options, warn io.Writer) (*scoring.Terms, error) {
+func (f *fitted) chooseTerms(ctx context.Context, stores open.Stores, o evaluation.Options, warn io.Writer) (*scoring.Terms, error) {
 	o.Job, o.Params = f.Job.What, f.params
-	if err := f.addStoredTerms(ctx, opener, &o, warn); err != nil {
+	if err := f.addStoredTerms(ctx, stores, &o, warn); err != nil {
 		return nil, err
 	}
 	terms, err := evaluation.ChooseTerms(ctx, o)
@@ -170,7 +170,7 @@ func StoreTerms(ctx context.Context, opener open.Opener, o TermsOptions, warn io
 			return nil, fmt.Errorf("previous model: %w", err)
 		}
 	}
-	t, err := readTerms(ctx, opener, previous)
+	t, err := readTerms(ctx, opener.Stores, previous)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func StoreTerms(ctx context.Context, opener open.Opener, o TermsOptions, warn io
 	if err != nil {
 		return nil, err
 	}
-	store, err := openTermsStore(ctx, opener, c)
+	store, err := openTermsStore(ctx, opener.Stores, c)
 	if err != nil {
 		return nil, err
 	}

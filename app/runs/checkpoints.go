@@ -44,12 +44,12 @@ type RunCheckpoint struct {
 // ListRunCheckpoints reads the manifests in the store of a run, newest step first, with their runs
 // and scores. The checkpoints of the store's other runs come last. number selects a run of the
 // store, and 0 the one that the name means.
-func ListRunCheckpoints(ctx context.Context, opener open.Opener, runURL string, number int) ([]RunCheckpoint, error) {
-	warn := opener.Warn
+func ListRunCheckpoints(ctx context.Context, stores open.Stores, runURL string, number int) ([]RunCheckpoint, error) {
+	warn := stores.Warn
 	if number != 0 {
 		warn = nil // what the store's own name means does not matter
 	}
-	run, err := opener.FindRun(ctx, runURL, warn)
+	run, err := stores.FindRun(ctx, runURL, warn)
 	if err != nil {
 		return nil, err
 	}
@@ -118,14 +118,14 @@ func selectCommitted(store checkpoints.Store, found []checkpoints.Found) ([]chec
 // VerifyCheckpoints compares the files of a checkpoint with its manifest. Of a run, it verifies the
 // newest checkpoint, or all. Undamaged checkpoints are listed on out. The error names all damaged
 // ones.
-func VerifyCheckpoints(ctx context.Context, opener open.Opener, runURL string, all bool, out io.Writer) error {
-	run, err := opener.Names().Resolve(ctx, runstore.Request{Name: runURL, Warn: opener.Warn})
+func VerifyCheckpoints(ctx context.Context, stores open.Stores, runURL string, all bool, out io.Writer) error {
+	run, err := stores.Names().Resolve(ctx, runstore.Request{Name: runURL, Warn: stores.Warn})
 	if err != nil {
 		return err
 	}
 	store := run.Store
 	defer store.Close()
-	run.WarnOfDoubt(opener.Warn)
+	run.WarnOfDoubt(stores.Warn)
 	found := run.Checkpoints
 	if all && run.IsStore {
 		found = run.ListAll()

@@ -19,7 +19,7 @@ func TestCompare(t *testing.T) {
 	noError(t, os.WriteFile(filepath.Join(old, lossFile), []byte(oldHeader+"1,4,8\n2,3,8\n"), 0o644))
 	noError(t, os.WriteFile(filepath.Join(old, open.RunJob), []byte(`{"name":"a","what":{"steps":2,"optimizer":{"lr":0.001,"groups":[{"params":"a"}]}},"how":{"store":"`+old+`"}}`), 0o644))
 	noError(t, os.Mkdir(filepath.Join(old, open.RunStore), 0o755))
-	a, err := SummarizeRun(t.Context(), open.Opener{}, old, 0)
+	a, err := SummarizeRun(t.Context(), open.Stores{}, old, 0)
 	noError(t, err)
 	b := &Summary{Run: "b\x1b[2J", Steps: 2, What: map[string]any{"what.steps": json.Number("2"), "what.optimizer.lr": json.Number("0.01"), "what.seed": json.Number("7")},
 		Scores: map[string]Estimate{curves.Recall: {Step: 2, Value: .25, Low: .2, High: .3}}}
@@ -34,7 +34,7 @@ func TestCompare(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, text.String())
 		}
 	}
-	if _, err := SummarizeRun(t.Context(), open.Opener{}, bad, 0); err == nil || !strings.Contains(err.Error(), "no curves and no checkpoint") {
+	if _, err := SummarizeRun(t.Context(), open.Stores{}, bad, 0); err == nil || !strings.Contains(err.Error(), "no curves and no checkpoint") {
 		t.Errorf("an empty directory: %v", err)
 	}
 }

@@ -15,20 +15,20 @@ import (
 // its store, or 0 for the run that the name means. Runs of versions without curves have only the
 // loss, and only in the directory of a local run. If an error wraps checkpoints.ErrCorrupt, the
 // curves are there without their damaged parts.
-func ReadRunCurves(ctx context.Context, opener open.Opener, runURL string, run int) ([]curves.Series, error) {
-	return ReadThinnedCurves(ctx, opener, runURL, run, 0)
+func ReadRunCurves(ctx context.Context, stores open.Stores, runURL string, run int) ([]curves.Series, error) {
+	return ReadThinnedCurves(ctx, stores, runURL, run, 0)
 }
 
 // ReadThinnedCurves is ReadRunCurves for a caller that needs only some points of each curve: see
 // curves.ReadThinned. With 0 points, it returns all.
-func ReadThinnedCurves(ctx context.Context, opener open.Opener, runURL string, run, points int) ([]curves.Series, error) {
-	store, _, err := opener.OpenRun(ctx, runURL)
+func ReadThinnedCurves(ctx context.Context, stores open.Stores, runURL string, run, points int) ([]curves.Series, error) {
+	store, _, err := stores.OpenRun(ctx, runURL)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
 	if run == 0 {
-		named, err := opener.FindRun(ctx, runURL, nil)
+		named, err := stores.FindRun(ctx, runURL, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -52,8 +52,8 @@ type Estimate struct {
 // SummarizeRun reads the curves, the job and the newest checkpoint of a run. run is its number in
 // its store, or 0 if that is unknown. An error that wraps checkpoints.ErrCorrupt comes with a
 // summary without the damaged parts, and so does a denial of some of the curves.
-func SummarizeRun(ctx context.Context, opener open.Opener, runURL string, run int) (*Summary, error) {
-	named, err := opener.FindRun(ctx, runURL, opener.Warn)
+func SummarizeRun(ctx context.Context, stores open.Stores, runURL string, run int) (*Summary, error) {
+	named, err := stores.FindRun(ctx, runURL, stores.Warn)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func SummarizeRun(ctx context.Context, opener open.Opener, runURL string, run in
 	defer store.Close()
 	s := &Summary{Run: runURL, Store: store.URL(), What: map[string]any{}, Scores: map[string]Estimate{}}
 	var damage error
-	if s.Curves, err = ReadRunCurves(ctx, opener, runURL, cmp.Or(run, named.Number)); errors.Is(err, checkpoints.ErrCorrupt) || len(s.Curves) > 0 {
+	if s.Curves, err = ReadRunCurves(ctx, stores, runURL, cmp.Or(run, named.Number)); errors.Is(err, checkpoints.ErrCorrupt) || len(s.Curves) > 0 {
 		damage = err
 	} else if err != nil {
 		return nil, err

@@ -26,10 +26,10 @@ const (
 
 // ReadTraceback returns the traceback of such a job from the logs in its store, or nil if they do
 // not have it soon.
-func ReadTraceback(ctx context.Context, opener open.Opener, storeURL string, j *rpcpb.JobInfo) []string {
+func ReadTraceback(ctx context.Context, stores open.Stores, storeURL string, j *rpcpb.JobInfo) []string {
 	ctx, cancel := context.WithTimeout(ctx, tracebackLimit)
 	defer cancel()
-	store, err := opener.OpenStore(ctx, storeURL)
+	store, err := stores.OpenStore(ctx, storeURL)
 	if err != nil {
 		return nil
 	}

@@ -29,7 +29,7 @@ func findProvenance(c *open.Checkpoint) checkpoints.Provenance {
 
 // ImportWeights reads the parameters of a job's model from a safetensors file, writes a checkpoint
 // at step 0 with them, and returns its URL.
-func ImportWeights(ctx context.Context, opener open.Opener, file string, spec job.Spec, m training.Trainable, storeURL, program string) (checkpointURL string, err error) {
+func ImportWeights(ctx context.Context, stores open.Stores, file string, spec job.Spec, m training.Trainable, storeURL, program string) (checkpointURL string, err error) {
 	st, err := readWeights(file, &spec.What, m)
 	if err != nil {
 		return "", exitcode.With(exitcode.Input, fmt.Errorf("%s: %w", file, err))
@@ -38,7 +38,7 @@ func ImportWeights(ctx context.Context, opener open.Opener, file string, spec jo
 	if err != nil {
 		return "", err
 	}
-	store, err := opener.OpenStore(ctx, storeURL)
+	store, err := stores.OpenStore(ctx, storeURL)
 	if err != nil {
 		return "", err
 	}

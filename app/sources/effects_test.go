@@ -267,7 +267,7 @@ func (b *bench) train(t *testing.T, spec job.Spec) (o outcome) {
 	noError(t, err)
 	defer dev.Close()
 	opener := Opener{Device: dev, CacheDir: filepath.Join(b.dir, "cache"), Log: discard, Programs: true, Environment: b.environment()}
-	source, err := opener.Open(t.Context(), spec, training.Host{OpenStore: open.Opener{}.OpenStore, Log: discard})
+	source, err := opener.Open(t.Context(), spec, training.Host{OpenStore: open.Stores{}.OpenStore, Log: discard})
 	if err != nil {
 		return outcome{failure: err.Error()}
 	}

@@ -44,7 +44,7 @@ func (p *Plan) addLastCheckpoint(ctx context.Context, report *Report, cause erro
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listLimit)
 	defer cancel()
 	var catalog *runstore.Catalog
-	store, err := p.Opener.OpenStore(ctx, p.Job.How.Store)
+	store, err := p.Opener.Stores.OpenStore(ctx, p.Job.How.Store)
 	if err == nil {
 		defer store.Close()
 		catalog, err = runstore.Read(ctx, store)

@@ -47,7 +47,7 @@ func (r *run) recallLoss(ctx context.Context) {
 		return
 	}
 	report.recalled = true
-	if origin, _ := p.Opener.ReadOrigin(ctx, p.Resumed.URL); origin != nil && origin.End != nil && origin.End.Loss != nil {
+	if origin, _ := p.Opener.Stores.ReadOrigin(ctx, p.Resumed.URL); origin != nil && origin.End != nil && origin.End.Loss != nil {
 		report.FinalLoss = *origin.End.Loss
 		return
 	}

@@ -68,10 +68,10 @@ func (r *Report) describeJob() api.Job {
 
 // readCurves returns the stored curves of a job's run. isNew says that the job has begun that run.
 // After an error, the page has fewer curves.
-func readCurves(ctx context.Context, opener open.Opener, how job.How, j *rpcpb.JobInfo, isNew bool) []curves.Series {
+func readCurves(ctx context.Context, stores open.Stores, how job.How, j *rpcpb.JobInfo, isNew bool) []curves.Series {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(how.Deadlines.Store))
 	defer cancel()
-	store, err := opener.OpenStore(ctx, how.Store)
+	store, err := stores.OpenStore(ctx, how.Store)
 	if err != nil {
 		return nil
 	}

@@ -96,7 +96,7 @@ func NewPlan(ctx context.Context, opener open.Opener, o Options, show *progress.
 		return nil, err
 	}
 	if !o.hasStart {
-		if o.start, err = opener.ChooseStart(ctx, o.Job, o.requestStart(ctx, opener), noteWriter{show}); err != nil {
+		if o.start, err = (open.Starter{Opener: opener}).ChooseStart(ctx, o.Job, o.requestStart(ctx, opener.Stores), noteWriter{show}); err != nil {
 			return nil, err
 		}
 	}
@@ -179,10 +179,10 @@ func (p *Plan) prepareStore(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(how.Deadlines.Store))
 	defer cancel()
-	err := p.Opener.ProbeStore(ctx, how.Store)
+	err := p.Opener.Stores.ProbeStore(ctx, how.Store)
 	if err == nil {
-		err = p.Opener.CheckStore(ctx, p.Job)
-		err = p.Opener.BlameHost(ctx, err, p.Job.What, p.Program, how.Store)
+		err = p.Opener.Stores.CheckStore(ctx, p.Job)
+		err = p.Opener.Stores.BlameHost(ctx, err, p.Job.What, p.Program, how.Store)
 	}
 	if err != nil {
 		return fmt.Errorf("how.store %s: %w", how.Store, err)

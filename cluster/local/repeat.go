@@ -49,16 +49,16 @@ func (o *Options) readAttempt() *open.Attempt {
 }
 
 // requestStart describes the options to package backends.
-func (o *Options) requestStart(ctx context.Context, opener open.Opener) open.StartRequest {
+func (o *Options) requestStart(ctx context.Context, stores open.Stores) open.StartRequest {
 	store := cmp.Or(o.Job.How.Store, filepath.Join(o.Dir, open.RunStore))
 	r := open.StartRequest{StartNames: o.Names, Store: store, Resume: o.Resume, Fork: o.Fork, Attempt: o.attempt, Missing: o.Missing}
 	if !containsRun(o.Dir, o.Resume) || !containsRun(o.Resume, o.Dir) {
 		return r
 	}
-	if isUnused(ctx, opener, o.Dir) { // the directory stands for its store also on a new disk
+	if isUnused(ctx, stores, o.Dir) { // the directory stands for its store also on a new disk
 		r.Resume, r.ResumeName = store, o.Resume
 	}
-	has, err := opener.HasCheckpoint(ctx, store)
+	has, err := stores.HasCheckpoint(ctx, store)
 	if origin, _ := os.ReadFile(filepath.Join(o.Dir, originFile)); err == nil && !has && len(origin) > 0 {
 		r.Store = "" // the run did not begin at step 0, and must not do so now
 	} else if err == nil && !has {
@@ -68,25 +68,25 @@ func (o *Options) requestStart(ctx context.Context, opener open.Opener) open.Sta
 }
 
 // OpenJob completes Job, which is as it was read from its file, and decides where it starts. It
-// sets Program, and adds to Notes. See open.Opener.OpenAtStart.
+// sets Program, and adds to Notes. See open.Starter.OpenAtStart.
 func (o *Options) OpenJob(ctx context.Context, opener open.Opener, show *progress.Display) error {
 	if !o.OwnsDir {
 		o.attempt = o.readAttempt()
-		o.OwnsDir = o.attempt != nil || isUnused(ctx, opener, o.Dir)
+		o.OwnsDir = o.attempt != nil || isUnused(ctx, opener.Stores, o.Dir)
 	}
 	if err := o.dropClusterFields(); err != nil {
 		return err
 	}
-	if opener.StoresFiles = !o.NoStoreFiles; opener.StoresFiles {
-		opener.Copy = o.Copy
+	starter := open.Starter{Opener: opener, JobOptions: open.JobOptions{StoresFiles: !o.NoStoreFiles, Lender: o.Lender}}
+	if starter.StoresFiles {
+		starter.Copy = o.Copy
 	}
-	opener.Lender = o.Lender
 	seats := program.Seats{Workers: min(o.Workers, o.Job.What.Shards), Joiners: o.Joiners}
 	if o.Job.What.HasProgram() && o.Job.How.Device == "cuda" {
 		seats.GPUs = opener.CountGPUs()
 	}
 	o.Lender.Expect(seats)
-	m, start, err := opener.OpenAtStart(ctx, &o.Job, o.requestStart(ctx, opener), noteWriter{show})
+	m, start, err := starter.OpenAtStart(ctx, &o.Job, o.requestStart(ctx, opener.Stores), noteWriter{show})
 	if m != nil {
 		o.Program, o.Notes = open.DescribeProgram(m), append(o.Notes, m.Notes()...)
 	}
@@ -95,11 +95,11 @@ func (o *Options) OpenJob(ctx context.Context, opener open.Opener, show *progres
 }
 
 // isUnused tells whether a directory has at most what a run writes before its job.
-func isUnused(ctx context.Context, opener open.Opener, dir string) bool {
+func isUnused(ctx context.Context, stores open.Stores, dir string) bool {
 	names, _ := ListFiles(dir)
 	isEarly := func(name string) bool {
 		if name == open.RunStore {
-			has, err := opener.HasCheckpoint(ctx, filepath.Join(dir, name))
+			has, err := stores.HasCheckpoint(ctx, filepath.Join(dir, name))
 			return !has && err == nil
 		}
 		return name == lockFile || name == originFile || name == open.RunNumber || name == open.RunHistory

@@ -126,7 +126,7 @@ func (r *run) summarizeJob() {
 		if spec := &r.plan.Job; spec.What.Program.Stream {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Duration(spec.How.Deadlines.Store))
 			defer cancel()
-			report.Passes = r.plan.Opener.ReadPasses(ctx, spec.How.Store, c.Directory)
+			report.Passes = r.plan.Opener.Stores.ReadPasses(ctx, spec.How.Store, c.Directory)
 		}
 	}
 }

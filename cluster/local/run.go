@@ -57,10 +57,10 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	for _, note := range p.Notes {
 		p.Show.Note(history.NotePrefix + note)
 	}
-	if err := p.Opener.StoreParts(ctx, p.Job, p.Program); err != nil {
+	if err := p.Opener.Stores.StoreParts(ctx, p.Job, p.Program); err != nil {
 		return r.report, err
 	}
-	submission, err := cluster.NewSubmission(ctx, p.Opener, p.Job, p.Resumed)
+	submission, err := cluster.NewSubmission(ctx, p.Opener.Stores, p.Job, p.Resumed)
 	if err != nil {
 		return r.report, err
 	}
@@ -92,7 +92,7 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		p.Show.Note(err.Error()) // the store records the result too
 	}
 	if r.job != nil && ctx.Err() == nil {
-		r.report.curves = readCurves(ctx, p.Opener, p.Job.How, r.job, p.start.URL == "" || p.start.Forked)
+		r.report.curves = readCurves(ctx, p.Opener.Stores, p.Job.How, r.job, p.start.URL == "" || p.start.Forked)
 	}
 	for _, e := range []error{began, writeState(p.Dir, state), r.losses.Close(), r.report.writePageFile(p.Dir)} {
 		if e != nil {
@@ -101,7 +101,7 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	}
 	p.Show.Done()
 	if runs.HasTraceback(r.job) {
-		for _, line := range runs.ReadTraceback(ctx, p.Opener, p.Job.How.Store, r.job) {
+		for _, line := range runs.ReadTraceback(ctx, p.Opener.Stores, p.Job.How.Store, r.job) {
 			p.Show.Note(line)
 		}
 	}

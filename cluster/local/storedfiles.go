@@ -21,7 +21,7 @@ func (r *run) storeFiles(ctx context.Context) job.StoredFiles {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(p.Job.How.Deadlines.Store))
 	defer cancel()
-	record, err := p.Opener.WriteCopy(ctx, p.Job.How.Store, p.Program.Copy)
+	record, err := p.Opener.Stores.WriteCopy(ctx, p.Job.How.Store, p.Program.Copy)
 	if err != nil {
 		warning := project.WarnOfUnstored(err.Error())
 		r.report.Notes = append(r.report.Notes, warning)

@@ -69,7 +69,7 @@ func useObject(ctx context.Context, url string, use func(context.Context, checkp
 	}
 	ctx, cancel := context.WithTimeout(ctx, backupLimit)
 	defer cancel()
-	store, err := opener.OpenStore(ctx, folder)
+	store, err := opener.Stores.OpenStore(ctx, folder)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ RUN shows which runs have written each checkpoint, and METRIC marks the best one
 		Example: "  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint list s3://bucket/run --json",
 	}
 	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
-		list, err := runs.ListRunCheckpoints(cmd.Context(), run.opener, run.url, int(run.job.GetRun()))
+		list, err := runs.ListRunCheckpoints(cmd.Context(), run.opener.Stores, run.url, int(run.job.GetRun()))
 		if err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func checkpointShow() *cobra.Command {
 		Long:    "RUN may also be an exported file. The command then shows the step and the digests in its header.",
 		Example: "  ringleader checkpoint show demo-run/faulted\n  ringleader checkpoint show model.safetensors",
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
-		c, err := run.opener.LoadCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
+		c, err := run.opener.Stores.LoadCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
 		if err != nil {
 			return err
 		}
@@ -240,7 +240,7 @@ func checkpointVerify() *cobra.Command {
 				return err
 			}
 		}
-		return runs.VerifyCheckpoints(cmd.Context(), run.opener, run.url, all, cmd.OutOrStdout())
+		return runs.VerifyCheckpoints(cmd.Context(), run.opener.Stores, run.url, all, cmd.OutOrStdout())
 	})
 	cmd.Flags().BoolVar(&all, "all", false, "verify all checkpoints of a run, not only the newest")
 	return cmd
@@ -253,7 +253,7 @@ func checkpointDigest() *cobra.Command {
 		Long:    "Two checkpoints with the same state digest have identical weights and optimizer state.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
-		c, err := run.opener.VerifyCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
+		c, err := run.opener.Stores.VerifyCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
 		if err == nil {
 			err = printValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s\n", c.Manifest.State)
 		}
@@ -293,9 +293,9 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			return exitcode.With(exitcode.Usage, errors.New("--set changes how a program is loaded; expected --dir DIR, and no --data"))
 		}
 		opener := run.opener
-		load, written := opener.LoadCheckpoint, dir+": the model"
+		load, written := opener.Stores.LoadCheckpoint, dir+": the model"
 		if dir != "" {
-			load = opener.LoadCheckpointWithJob
+			load = opener.Stores.LoadCheckpointWithJob
 		}
 		c, err := load(cmd.Context(), run.url, cmd.ErrOrStderr())
 		if err == nil && len(set) > 0 {
@@ -307,7 +307,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
 		} else if err == nil {
 			var n int
-			n, err = runs.ExportStateDict(cmd.Context(), opener, c, out, cmd.ErrOrStderr())
+			n, err = runs.ExportStateDict(cmd.Context(), opener.Stores, c, out, cmd.ErrOrStderr())
 			written = fmt.Sprintf("%s: %d tensors", out, n)
 			if err == nil {
 				noteSafetensors(out)
@@ -350,7 +350,7 @@ The checkpoint is at step 0. A job that resumes from it trains all of its steps.
 			if err != nil {
 				return err
 			}
-			checkpointURL, err := runs.ImportWeights(cmd.Context(), opener, args[0], spec, m, out, version)
+			checkpointURL, err := runs.ImportWeights(cmd.Context(), opener.Stores, args[0], spec, m, out, version)
 			if err != nil {
 				return err
 			}

@@ -66,7 +66,7 @@ func (f *keepFlags) markRun(ctx context.Context, coordinators *connection, found
 	if found.url, err = found.findNewest(); err != nil {
 		return err
 	}
-	run, err := found.opener.Names().Resolve(ctx, found.newRequest())
+	run, err := found.opener.Stores.Names().Resolve(ctx, found.newRequest())
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func updateMark(ctx context.Context, j *rpcpb.JobInfo) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, refusedLimit)
 	defer cancel()
-	store, err := opener.OpenStore(ctx, spec.How.Store)
+	store, err := opener.Stores.OpenStore(ctx, spec.How.Store)
 	if err != nil {
 		return err
 	}

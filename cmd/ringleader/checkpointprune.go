@@ -62,7 +62,7 @@ func (f *pruneFlags) pruneStore(ctx context.Context, name string, out io.Writer)
 	if f.keepRuns < 1 {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("--keep-runs %d: expected 1 or more, so that the store keeps its model", f.keepRuns))
 	}
-	store, dir, err := opener.OpenRun(ctx, name)
+	store, dir, err := opener.Stores.OpenRun(ctx, name)
 	if err != nil {
 		return err
 	}

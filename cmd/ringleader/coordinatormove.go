@@ -129,7 +129,7 @@ func (m *storeMove) checkCopies(ctx context.Context, plan []*rpcpb.Relocation) (
 
 // listSizes maps the relative name of each file below a folder or an S3 prefix to its size.
 func listSizes(ctx context.Context, at place.Place) (map[string]int64, error) {
-	store, err := opener.OpenStore(ctx, at.String())
+	store, err := opener.Stores.OpenStore(ctx, at.String())
 	if err != nil {
 		return nil, err
 	}
@@ -220,7 +220,7 @@ func (c storeCopy) compareFolder(folder string) (count int, _ error) {
 // checkCheckpoint checks that the copy of a checkpoint has every file that its manifest lists, with
 // the right size. It does not read the files.
 func (c storeCopy) checkCheckpoint(ctx context.Context, dir string) error {
-	store, err := opener.OpenStore(ctx, c.to.String())
+	store, err := opener.Stores.OpenStore(ctx, c.to.String())
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // readStoredCurves returns the curves of a job's run in its store.
-func readStoredCurves(ctx context.Context, opener open.Opener, storeURL string, run, points int) ([]api.Curve, error) {
-	stored, err := runs.ReadThinnedCurves(ctx, opener, storeURL, run, points)
+func readStoredCurves(ctx context.Context, stores open.Stores, storeURL string, run, points int) ([]api.Curve, error) {
+	stored, err := runs.ReadThinnedCurves(ctx, stores, storeURL, run, points)
 	var list []api.Curve
 	for _, s := range stored {
 		c := api.Curve{Name: s.Name, Values: s.Values}
@@ -31,7 +31,7 @@ func (c *connection) readCurves(ctx context.Context, j api.Job, points int) ([]a
 	if err != nil {
 		return nil, err
 	}
-	return readStoredCurves(ctx, run.opener, run.url, j.Run, points)
+	return readStoredCurves(ctx, run.opener.Stores, run.url, j.Run, points)
 }
 
 // openStore opens the store of a job for the person of a dashboard.
@@ -40,7 +40,7 @@ func (c *connection) openStore(ctx context.Context, id string) (checkpoints.Stor
 	if err != nil {
 		return nil, err
 	}
-	return run.opener.OpenStore(ctx, run.url)
+	return run.opener.Stores.OpenStore(ctx, run.url)
 }
 
 // isBelow reports whether a store lies in the place that the administrator of a cluster has chosen
@@ -57,6 +57,6 @@ func readCurvesBelow(place string) func(context.Context, api.Job, int) ([]api.Cu
 		if !isBelow(place, j.Store()) {
 			return nil, nil
 		}
-		return readStoredCurves(ctx, opener, j.Store(), j.Run, points)
+		return readStoredCurves(ctx, opener.Stores, j.Store(), j.Run, points)
 	}
 }

@@ -149,7 +149,7 @@ func completeOptions(cmd *cobra.Command, o *importer.Options, sources []string, 
 				"--where leaves out later actions", "eval-days")
 		}
 	}
-	o.Sources, o.Now, o.OpenStore = sources, time.Now(), opener.OpenStore
+	o.Sources, o.Now, o.OpenStore = sources, time.Now(), opener.Stores.OpenStore
 	o.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), line) }
 	return nil
 }
@@ -167,7 +167,7 @@ func writeData(cmd *cobra.Command, out string, write func(folder, name string) (
 		}
 		return write(folder, filepath.Base(folder))
 	}
-	store, err := opener.OpenStore(ctx, out)
+	store, err := opener.Stores.OpenStore(ctx, out)
 	if err != nil {
 		return meta, err
 	}
@@ -218,7 +218,7 @@ func dataCheck() *cobra.Command {
 	return &cobra.Command{
 		Use: "check URL", Short: "Read a whole data set and report every problem", Example: "  ringleader data check shop",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			store, err := opener.OpenStore(cmd.Context(), args[0])
+			store, err := opener.Stores.OpenStore(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -320,7 +320,7 @@ Item vectors, the cut and the held-out users are preserved, so existing models w
 the copy. Importing the log again would change all three.`,
 		Example: "  ringleader data upgrade shop --out shop-2",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			old, err := opener.OpenStore(cmd.Context(), args[0])
+			old, err := opener.Stores.OpenStore(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}

@@ -59,7 +59,7 @@ out of all later sources.`,
 			if err := completeOptions(cmd, &o.Options, args[1:], sqlFile); err != nil {
 				return err
 			}
-			old, err := opener.OpenStore(cmd.Context(), args[0])
+			old, err := opener.Stores.OpenStore(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -131,7 +131,7 @@ func confirmRepeat(
 	if !again.Repeats(&there) {
 		return there, fmt.Errorf("%w; its data set differs from the result of this command", refusal)
 	}
-	store, err := opener.OpenStore(ctx, out)
+	store, err := opener.Stores.OpenStore(ctx, out)
 	if err != nil {
 		return there, err
 	}

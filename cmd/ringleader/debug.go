@@ -73,8 +73,7 @@ func (d *debugFlags) debugJob(cmd *cobra.Command) error {
 		Opener: opener, Steps: ringleader.Step(d.steps), Out: cmd.OutOrStdout(), Notes: cmd.ErrOrStderr(),
 		Debug: program.Debug{Input: os.Stdin, Output: os.Stderr, OnError: d.pdb},
 	}
-	opening, quiet := opener, s.Debug
-	opening.Resumed, opening.Debug = d.resume, &quiet
+	opening := open.Opening{Opener: opener, JobOptions: open.JobOptions{Debug: new(s.Debug)}, History: open.History{Resumed: d.resume}}
 	spec, m, err := opening.LoadJob(ctx, d.jobFile, d.set)
 	if err != nil {
 		return err

@@ -66,7 +66,7 @@ first have a label, such as a click, beside popularity.`,
 			if o.TowersOnly {
 				noteUnused(cmd, "with --towers-only", "terms-before-cut", "score")
 			}
-			c, err := opener.LoadCheckpointWithJob(cmd.Context(), checkpoint, cmd.ErrOrStderr())
+			c, err := opener.Stores.LoadCheckpointWithJob(cmd.Context(), checkpoint, cmd.ErrOrStderr())
 			if err == nil {
 				err = opener.CheckModel(c)
 			}

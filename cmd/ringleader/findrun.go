@@ -77,8 +77,10 @@ func (c *connection) getJob(ctx context.Context, id string) (*rpcpb.JobInfo, err
 // foundRun is the run or the checkpoint that an argument names.
 type foundRun struct {
 	url    string
-	opener open.Opener    // reads it, if need be through the coordinators
-	job    *rpcpb.JobInfo // nil unless the argument names a job
+	opener open.Opener // reads it, if need be through the coordinators
+	// relayed is its store, if this machine reads that through the coordinators.
+	relayed checkpoints.Store
+	job     *rpcpb.JobInfo // nil unless the argument names a job
 	// missing is an error if the name is neither a job's nor that of a path on this machine.
 	missing error
 }
@@ -102,7 +104,7 @@ func (r foundRun) newRequest() runstore.Request {
 }
 
 // isRelayed reports whether this machine reads the run through the coordinators.
-func (r foundRun) isRelayed() bool { return r.opener.Relayed != nil }
+func (r foundRun) isRelayed() bool { return r.relayed != nil }
 
 var (
 	jobID     = regexp.MustCompile(`^job-[a-z0-9]+$`)
@@ -120,7 +122,7 @@ const (
 // directory of a checkpoint may follow. A folder that is a run comes before a key.
 func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
 	parsed := runname.Parse(name)
-	if !parsed.NeedsLookup() || parsed.Kind == runname.ByStep && opener.Names().Exists(ctx, name) {
+	if !parsed.NeedsLookup() || parsed.Kind == runname.ByStep && opener.Stores.Names().Exists(ctx, name) {
 		return c.findPlace(ctx, name)
 	}
 	run, err := c.findExistingRun(ctx, parsed.Run)
@@ -128,7 +130,7 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 		return run, err
 	}
 	if run.job == nil {
-		run.url, err = run.opener.Names().Expand(ctx, runstore.Request{Name: run.url + parsed.Suffix, Warn: stderr})
+		run.url, err = run.opener.Stores.Names().Expand(ctx, runstore.Request{Name: run.url + parsed.Suffix, Warn: stderr})
 		return run, err
 	}
 	dir, err := parsed.LookUp(run.job)
@@ -201,7 +203,7 @@ func isPath(name string) bool { return strings.Contains(name, "/") || name == ".
 
 // isRunFolder reports whether a folder has what a run writes. A downloaded project has not.
 func isRunFolder(ctx context.Context, dir string) bool {
-	store, step, err := opener.OpenRun(ctx, dir)
+	store, step, err := opener.Stores.OpenRun(ctx, dir)
 	if err != nil {
 		return false
 	}
@@ -252,7 +254,8 @@ func (c *connection) reachStore(ctx context.Context, j *rpcpb.JobInfo) (foundRun
 			return run, nil
 		}
 		if _, refusal = relayed.List(ctx, runlog.Dir+"/"); refusal == nil {
-			run.opener.Relayed = relayed
+			run.relayed = relayed
+			run.opener.Stores.Relayed = append([]checkpoints.Store{relayed}, opener.Stores.Relayed...)
 			return run, nil
 		}
 		refusal = fmt.Errorf("the coordinators cannot read the store of job %s: %w", j.Id, refusal)
@@ -263,7 +266,7 @@ func (c *connection) reachStore(ctx context.Context, j *rpcpb.JobInfo) (foundRun
 	}
 	ctx, cancel := context.WithTimeout(ctx, refusedLimit)
 	defer cancel()
-	if _, err := opener.Names().CountFiles(ctx, spec.How.Store); err != nil {
+	if _, err := opener.Stores.Names().CountFiles(ctx, spec.How.Store); err != nil {
 		return run, exitcode.WithStatus(fmt.Errorf("%w; this machine cannot read the store itself: %w", refusal, err))
 	}
 	if status.Code(refusal) == codes.PermissionDenied {
@@ -280,7 +283,7 @@ func (c *connection) findsFiles(ctx context.Context, storeURL string) bool {
 	}
 	limited, cancel := context.WithTimeout(ctx, directLimit)
 	defer cancel()
-	files, _ := opener.Names().CountFiles(limited, storeURL) // 0 after an error
+	files, _ := opener.Stores.Names().CountFiles(limited, storeURL) // 0 after an error
 	c.slow.Store(limited.Err() != nil && ctx.Err() == nil)
 	return files > 0
 }

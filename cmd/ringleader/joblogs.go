@@ -37,7 +37,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 			if err != nil {
 				return err
 			}
-			store, _, err := run.opener.OpenRun(cmd.Context(), run.url)
+			store, _, err := run.opener.Stores.OpenRun(cmd.Context(), run.url)
 			if err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 			printLine := chooseLineFormat(cmd.OutOrStdout(), asJSON)
 			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
 			if !allRuns {
-				reader.Run = run.opener.Names().FindLogged(cmd.Context(), run.newRequest())
+				reader.Run = run.opener.Stores.Names().FindLogged(cmd.Context(), run.newRequest())
 			}
 			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }
 			err = runlog.Follow(cmd.Context(), readNew, hasEnded, func(lines []runlog.Line) error {

@@ -56,19 +56,19 @@ warning names the files that a different run has written.`, outputs.MaxFiles, pr
 			if run.job != nil && api.DescribeJob(run.job).HasFailedEvaluation() {
 				printNotes(cmd.ErrOrStderr(), []string{printable.Escape("all outputs are of earlier steps: " + run.job.Reason)})
 			}
-			store, _, err := run.opener.OpenRun(ctx, run.url)
+			store, _, err := run.opener.Stores.OpenRun(ctx, run.url)
 			if err != nil {
 				return err
 			}
 			defer store.Close()
-			number := run.opener.Names().FindNumber(ctx, run.newRequest())
+			number := run.opener.Stores.Names().FindNumber(ctx, run.newRequest())
 			files, err := outputs.ListOfRun(ctx, store, number)
 			if err != nil {
 				return open.WithStoreCode(err)
 			}
 			if run.job == nil && len(files) > 0 {
 				// The outputs do not need the curves.
-				if all, err := runs.ReadRunCurves(ctx, run.opener, run.url, number); err == nil {
+				if all, err := runs.ReadRunCurves(ctx, run.opener.Stores, run.url, number); err == nil {
 					noteUnevaluated(cmd.ErrOrStderr(), args[0], all)
 				} else {
 					printNotes(cmd.ErrOrStderr(), []string{printable.Escape("cannot tell whether the last step was evaluated: " + err.Error())})

@@ -89,8 +89,7 @@ func (s *submitFlags) previewCopy(ctx context.Context, spec job.Spec, warn io.Wr
 		return nil
 	}
 	if !s.onWorker && program.Environment == "" && spec.How.Secrets == "" {
-		storing := opener
-		storing.StoresFiles = true
+		storing := open.Opening{Opener: opener, JobOptions: open.JobOptions{StoresFiles: true}}
 		m, err := storing.PinData(ctx, &spec)
 		if err == nil {
 			printNotes(warn, m.Notes())

@@ -129,7 +129,7 @@ func printEnd(ctx context.Context, w io.Writer, cl *client.Client, j *rpcpb.JobI
 	if err != nil {
 		return // the caller may not read the logs
 	}
-	for _, line := range runs.ReadTraceback(ctx, run.opener, run.url, j) {
+	for _, line := range runs.ReadTraceback(ctx, run.opener.Stores, run.url, j) {
 		fmt.Fprintln(w, printable.Escape(line))
 	}
 }

@@ -26,7 +26,7 @@ import (
 )
 
 // opener opens the stores, runs and data sets that flags and arguments name.
-var opener = open.Opener{Getenv: os.Getenv, Environment: os.Environ()}
+var opener = open.FromEnvironment()
 
 // stderr receives logs, progress and errors. In main it is a writer that waits for no reader.
 var stderr io.Writer = os.Stderr
@@ -43,7 +43,7 @@ func main() {
 	ctx, stop := context.WithCancel(context.Background())
 	pipes.stop = stop
 	w := daemonlog.NewWriter(pipes.guardFile(os.Stderr))
-	stderr, opener.Warn = w, w
+	stderr, opener.Stores.Warn = w, w
 	code := run(ctx, os.Args[1:])
 	w.Close(3 * time.Second)
 	pipes.raiseSIGPIPE()

@@ -59,7 +59,7 @@ func prepareRuns(cmd *cobra.Command) {
 				return "", err
 			}
 			if found.isRelayed() {
-				opener.MoreRelayed = append(opener.MoreRelayed, found.opener.Relayed)
+				opener.Stores.Relayed = append(opener.Stores.Relayed, found.relayed)
 			}
 			missing = errors.Join(missing, found.missing)
 			if cmd.Annotations[followsRuns] != "" && found.job.GetEndedMs() == 0 {

@@ -11,7 +11,7 @@ import (
 
 // compareStoredFiles returns a note if a script's files have changed since it trained a checkpoint.
 func compareStoredFiles(ctx context.Context, c *open.Checkpoint, script string) (notes []string) {
-	files, notes, err := opener.ReadCopy(ctx, c)
+	files, notes, err := opener.Stores.ReadCopy(ctx, c)
 	if err != nil {
 		return []string{fmt.Sprintf("a change of the script's files would go unnoticed: %v", err)}
 	}
@@ -29,7 +29,7 @@ func compareStoredFiles(ctx context.Context, c *open.Checkpoint, script string) 
 // Workers do that for a job, but a script whose training is complete has none.
 func compareDataFiles(ctx context.Context, checkpointURL string) (notes []string) {
 	var recorded []checkpoints.DataFile
-	store, dir, err := opener.OpenRun(ctx, checkpointURL)
+	store, dir, err := opener.Stores.OpenRun(ctx, checkpointURL)
 	if err == nil {
 		defer store.Close()
 		recorded, err = checkpoints.ReadDataFilesAt(ctx, store, dir)

@@ -93,7 +93,7 @@ func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*ru
 		if newest, err := found.findNewest(); err == nil { // curves need no checkpoint
 			found.url = newest
 		}
-		s, err = runs.SummarizeRun(ctx, found.opener, found.url, int(found.job.GetRun()))
+		s, err = runs.SummarizeRun(ctx, found.opener.Stores, found.url, int(found.job.GetRun()))
 	} else if found.job != nil {
 		if curves, refused := coordinators.dialed.OpenCurves(ctx, found.job.Id); refused == nil {
 			s, err = runs.SummarizeCurves(ctx, curves, api.DescribeJob(found.job))

@@ -68,7 +68,7 @@ func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
 	if e.top < 1 {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("--top %d: allowed: at least 1", e.top))
 	}
-	run, err := found.opener.FindReplayable(cmd.Context(), found.url, found.job, cmd.ErrOrStderr())
+	run, err := found.opener.Stores.FindReplayable(cmd.Context(), found.url, found.job, cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}

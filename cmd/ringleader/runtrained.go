@@ -22,11 +22,11 @@ func (r *runFlags) findTrained(ctx context.Context) (*open.Checkpoint, error) {
 	if l.Resume == "" || l.Fork {
 		return nil, nil
 	}
-	c, err := opener.PeekResumed(ctx, l.Resume, open.FindAssignedStore(r.set))
+	c, err := opener.Stores.PeekResumed(ctx, l.Resume, open.FindAssignedStore(r.set))
 	if err != nil {
 		return nil, nil // opening the job reports that, unless an earlier attempt continues
 	}
-	origin, err := opener.ReadOrigin(ctx, c.URL)
+	origin, err := opener.Stores.ReadOrigin(ctx, c.URL)
 	isComplete := c.Manifest.Step > 0 && int64(c.Manifest.Step) == c.Job.What.KnownSteps()
 	if origin != nil {
 		isComplete = origin.End != nil && origin.End.Complete && !origin.End.Failed
@@ -34,7 +34,7 @@ func (r *runFlags) findTrained(ctx context.Context) (*open.Checkpoint, error) {
 	if err != nil || !isComplete {
 		return nil, err
 	}
-	if _, err = opener.VerifyCheckpoint(ctx, c.URL, io.Discard); checkpoints.IsDamage(err) {
+	if _, err = opener.Stores.VerifyCheckpoint(ctx, c.URL, io.Discard); checkpoints.IsDamage(err) {
 		return nil, nil // the job trains its last steps again
 	}
 	return c, err
@@ -47,8 +47,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	if err := r.parseJob(derived); err != nil {
 		return err
 	}
-	resuming := opener
-	resuming.Resumed, l.Job.What.Start = c.URL, job.Start{}
+	l.Job.What.Start = job.Start{}
 	edited := l.Job.What.Program
 	text, err := os.ReadFile(edited.File)
 	if err != nil {
@@ -57,7 +56,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	// An edited script must also hold out the examples that the training did.
 	edited.Source = string(text)
 	edited.Corrections = was.Program.Corrections
-	resuming.Predecessors = []job.Program{edited}
+	resuming := open.Opening{Opener: opener, History: open.History{Resumed: c.URL, Predecessors: []job.Program{edited}}}
 	m, err := resuming.PinData(ctx, &l.Job)
 	if err != nil {
 		return err
@@ -76,7 +75,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	if len(changes) > 0 {
 		err := fmt.Errorf("--resume %s: it was trained as another job%s; "+
 			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobview.Format(changes))
-		return exitcode.With(exitcode.Input, opener.BlameHost(ctx, err, now, open.DescribeProgram(m), c.URL))
+		return exitcode.With(exitcode.Input, opener.Stores.BlameHost(ctx, err, now, open.DescribeProgram(m), c.URL))
 	}
 	fmt.Fprintf(warn, "note: training is complete, and the script goes on with the model of %s\n", printable.Escape(c.URL))
 	if edits != "" {

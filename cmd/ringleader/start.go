@@ -60,12 +60,12 @@ func (c *connection) findOrigin(ctx context.Context, flag, name string, missing 
 // findOrigins replaces the names of a local run's sources by URLs that opener can read. The caller
 // passes the command's error through end.
 func (l *localFlags) findOrigins(ctx context.Context) (end func(error) error) {
-	conn, before := l.cluster.connect(), opener.MoreRelayed
+	conn, before := l.cluster.connect(), opener.Stores.Relayed
 	var unknown error
 	resolve := func(flag, name string) string {
 		run := conn.findOrigin(ctx, flag, name, &l.Missing)
 		if unknown = errors.Join(unknown, run.missing); run.isRelayed() {
-			opener.MoreRelayed = append(opener.MoreRelayed, run.opener.Relayed)
+			opener.Stores.Relayed = append(opener.Stores.Relayed, run.relayed)
 		}
 		url, err := run.findNewest()
 		if err != nil {
@@ -75,13 +75,13 @@ func (l *localFlags) findOrigins(ctx context.Context) (end func(error) error) {
 	}
 	l.Names.ResumeName, l.Names.StartName = l.Resume, l.start
 	l.Resume, l.start = resolve("resume", l.Resume), resolve("start-from", l.start)
-	if len(opener.MoreRelayed) > 0 {
+	if len(opener.Stores.Relayed) > 0 {
 		l.Missing = cmp.Or(l.Missing, exitcode.With(exitcode.Input, fmt.Errorf(
-			"the workers of this machine cannot read %s; want access to that store, or `ringleader job submit`", opener.MoreRelayed[0].URL())))
+			"the workers of this machine cannot read %s; want access to that store, or `ringleader job submit`", opener.Stores.Relayed[0].URL())))
 	}
 	return func(err error) error {
 		conn.close()
-		if opener.MoreRelayed = before; unknown != nil && errors.Is(err, fs.ErrNotExist) {
+		if opener.Stores.Relayed = before; unknown != nil && errors.Is(err, fs.ErrNotExist) {
 			return unknown
 		}
 		return err

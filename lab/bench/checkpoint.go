@@ -88,9 +88,9 @@ func MeasureCheckpoints(ctx context.Context, o CheckpointOptions) (_ *Checkpoint
 		if err := server.MakeBucket("bench"); err != nil {
 			return nil, err
 		}
-		o.Opener, o.Store = open.Opener{Getenv: server.Getenv}, "s3://bench"
+		o.Opener, o.Store = open.Opener{Stores: open.Stores{Getenv: server.Getenv}}, "s3://bench"
 	}
-	store, err := o.Opener.OpenStore(ctx, o.Store)
+	store, err := o.Opener.Stores.OpenStore(ctx, o.Store)
 	if err != nil {
 		return nil, err
 	}

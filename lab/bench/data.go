@@ -126,7 +126,7 @@ func MeasureShare(ctx context.Context, o ShareOptions) (_ *ShareReport, err erro
 	if err != nil {
 		return nil, err
 	}
-	store, err := o.Opener.OpenStore(ctx, o.Data)
+	store, err := o.Opener.Stores.OpenStore(ctx, o.Data)
 	if err != nil {
 		return nil, err
 	}

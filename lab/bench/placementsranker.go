@@ -31,7 +31,7 @@ const baselineRow = "base"
 // completeRankerRows adds to the rows a to e what only a ranker's report has: the baseline, each
 // row's increase over it, and the work that a request gives to the GPU.
 func (o *PlacementOptions) completeRankerRows(ctx context.Context, r *PlacementReport, bodies [][][]byte) error {
-	c, err := o.Opener.LoadCheckpointWithJob(ctx, o.Ranker, io.Discard)
+	c, err := o.Opener.Stores.LoadCheckpointWithJob(ctx, o.Ranker, io.Discard)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (o *PlacementOptions) writeUntrainedRanker(ctx context.Context, dir string,
 	if err != nil {
 		return err
 	}
-	store, err := o.Opener.OpenStore(ctx, dir)
+	store, err := o.Opener.Stores.OpenStore(ctx, dir)
 	if err != nil {
 		return err
 	}

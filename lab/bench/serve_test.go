@@ -40,7 +40,7 @@ func TestServerLoad(t *testing.T) {
 	if _, err := synth.Write(data, synth.Options{Users: 20, Items: 20, Dim: 8, Actions: 8, Requests: 3}); err != nil {
 		t.Fatal(err)
 	}
-	o := ServeOptions{URL: stub.URL, Data: data, Candidates: 5, Rates: []int{400}, Clients: 4, Time: 50 * time.Millisecond, Opener: open.Opener{Getenv: os.Getenv}}
+	o := ServeOptions{URL: stub.URL, Data: data, Candidates: 5, Rates: []int{400}, Clients: 4, Time: 50 * time.Millisecond, Opener: open.Opener{Stores: open.Stores{Getenv: os.Getenv}}}
 	r, err := MeasureServer(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-var testOpener = open.Opener{Getenv: func(string) string { return "" }}
+var testOpener = open.Opener{Stores: open.Stores{Getenv: func(string) string { return "" }}}
 
 // checkReport checks what must hold for every report.
 func checkReport(t *testing.T, r *StepReport) {

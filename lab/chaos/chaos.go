@@ -121,7 +121,7 @@ func Run(ctx context.Context, opener open.Opener, o Options, log io.Writer) (rep
 			return report, exitcode.With(exitcode.Unreachable, err)
 		}
 		defer func() { err = errors.Join(err, c.server.close()) }()
-		c.opener.Getenv = c.server.getenv
+		c.opener.Stores.Getenv = c.server.getenv
 	}
 	if err := c.prepareSubjects(ctx); err != nil {
 		return report, err

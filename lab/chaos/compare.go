@@ -25,7 +25,7 @@ type outcome struct {
 // inspectRun verifies all checkpoints of a run, except the damaged ones, and which users the run
 // has trained. It returns the outcome.
 func (c *chaos) inspectRun(ctx context.Context, dir string, report *local.Report, damaged map[string]bool) (*outcome, error) {
-	store, name, err := c.opener.OpenRun(ctx, report.Checkpoint)
+	store, name, err := c.opener.Stores.OpenRun(ctx, report.Checkpoint)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 func (i *injector) openStore(ctx context.Context) (checkpoints.Store, error) {
 	url := i.plan.Job.How.Store
 	if i.server == nil {
-		return i.plan.Opener.OpenStore(ctx, url)
+		return i.plan.Opener.Stores.OpenStore(ctx, url)
 	}
 	return i.server.openStore(ctx, url)
 }

@@ -73,7 +73,7 @@ func (s *s3Server) endFaults(ctx context.Context) error {
 
 // openStore opens a store of the server, without the proxy.
 func (s *s3Server) openStore(ctx context.Context, url string) (checkpoints.Store, error) {
-	return open.Opener{Getenv: s.minio.Getenv}.OpenStore(ctx, url)
+	return open.Stores{Getenv: s.minio.Getenv}.OpenStore(ctx, url)
 }
 
 // proxyFaults gives each kind of fault of the S3 server that the proxy injects its name there.

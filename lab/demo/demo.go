@@ -81,7 +81,7 @@ func Run(ctx context.Context, opener open.Opener, o Options) (report *Report, er
 		return report, err
 	}
 	o.printHeading("evaluating the model beside baselines")
-	c, err := opener.LoadCheckpointWithJob(ctx, report.Faulted.Checkpoint, o.Log)
+	c, err := opener.Stores.LoadCheckpointWithJob(ctx, report.Faulted.Checkpoint, o.Log)
 	if err != nil {
 		return report, err
 	}

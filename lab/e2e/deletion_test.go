@@ -28,7 +28,7 @@ func TestDeleteTrainedJobs(t *testing.T) {
 			s.startWorker("w", "cpu")
 			s.run("job", "submit", s.job, "--key", "tune", "--sweep", "what.seed=1,2", "--wait")
 			other := strings.TrimSpace(s.run("job", "submit", s.job, "--wait"))
-			store, err := open.Opener{Getenv: os.Getenv}.OpenStore(t.Context(), stores)
+			store, err := open.Stores{Getenv: os.Getenv}.OpenStore(t.Context(), stores)
 			noError(t, err)
 			defer store.Close()
 			countFiles := func() (n int) { // outside of the other store, whose log may still come

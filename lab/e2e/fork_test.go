@@ -64,7 +64,7 @@ def gradient(params, batch, step):
 	if rows, _ := os.ReadFile(dir + "/loss.csv"); !strings.Contains(string(rows), "\n4,,") || !strings.Contains(string(rows), "\n5,1,") {
 		t.Errorf("loss.csv:\n%s", rows)
 	}
-	store, err := open.Opener{}.OpenStore(t.Context(), dir+"/store")
+	store, err := open.Stores{}.OpenStore(t.Context(), dir+"/store")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -250,7 +250,7 @@ func (k *keeper) checkFiles() {
 	}
 	for _, f := range files {
 		if dir, name := path.Split(f.Name); len(gone) > 0 && name == checkpoints.ManifestName {
-			_, err := anyStore.VerifyCheckpoint(k.Context(), k.stores+"/"+dir, io.Discard)
+			_, err := anyStore.Stores.VerifyCheckpoint(k.Context(), k.stores+"/"+dir, io.Discard)
 			noError(k.T, err)
 		}
 	}

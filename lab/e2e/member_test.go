@@ -49,7 +49,7 @@ type attempt struct {
 	set               []string
 }
 
-var anyStore = open.Opener{Getenv: os.Getenv}
+var anyStore = open.Opener{Stores: open.Stores{Getenv: os.Getenv}}
 
 // byCommand submits a job with job submit, and returns its id.
 func (m *member) byCommand(a attempt, flags ...string) (string, error) {
@@ -105,9 +105,9 @@ func (m *member) byEarlierClient(a attempt) (string, error) {
 	} else if _, err := anyStore.PinData(m.Context(), &spec); err != nil {
 		m.Fatal(err)
 	}
-	resumed, err := anyStore.FindResume(m.Context(), spec, a.resume, a.fork, io.Discard)
+	resumed, err := (open.Starter{Opener: anyStore}).FindResume(m.Context(), spec, a.resume, a.fork, io.Discard)
 	noError(m.T, err)
-	request, err := cluster.NewSubmission(m.Context(), anyStore, spec, resumed)
+	request, err := cluster.NewSubmission(m.Context(), anyStore.Stores, spec, resumed)
 	noError(m.T, err)
 	j, err := m.Submit(m.Context(), request)
 	return j.GetId(), err
@@ -135,7 +135,7 @@ func (m *member) awaitSuccess(id string, err error) error {
 }
 
 func openStore(t *testing.T, url string) checkpoints.Store {
-	store, err := anyStore.OpenStore(t.Context(), url)
+	store, err := anyStore.Stores.OpenStore(t.Context(), url)
 	noError(t, err)
 	t.Cleanup(store.Close)
 	return store

@@ -123,7 +123,7 @@ type evaluatedRequest struct {
 func lastEvaluated(t *testing.T, data, checkpoint string) (q evaluatedRequest, clicks map[string]float64) {
 	t.Helper()
 	d := openData(t, data)
-	c, err := open.Opener{}.LoadCheckpointWithJob(t.Context(), checkpoint, io.Discard)
+	c, err := open.Stores{}.LoadCheckpointWithJob(t.Context(), checkpoint, io.Discard)
 	noError(t, err)
 	shown, err := ranking.Load(t.Context(), d)
 	noError(t, err)

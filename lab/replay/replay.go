@@ -219,7 +219,7 @@ func (r *replay) trainJob(ctx context.Context, spec job.Spec) (*open.Checkpoint,
 	if _, err := local.Run(ctx, r.Opener, o, progress.New(io.Discard, false, time.Now)); err != nil {
 		return nil, err
 	}
-	return r.Opener.LoadCheckpointWithJob(ctx, dir, r.Log)
+	return r.Opener.Stores.LoadCheckpointWithJob(ctx, dir, r.Log)
 }
 
 // removeRuns deletes the runs whose models no arm has any more.

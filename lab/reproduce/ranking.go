@@ -103,7 +103,7 @@ func (l *rankerLab) compareArms(ctx context.Context, arms []rankingArm) (*Rankin
 	if err != nil {
 		return nil, err
 	}
-	c, err := l.o.Opener.LoadCheckpoint(ctx, filepath.Join(l.o.Dir, longTerm), io.Discard)
+	c, err := l.o.Opener.Stores.LoadCheckpoint(ctx, filepath.Join(l.o.Dir, longTerm), io.Discard)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", longTerm, err)
 	}

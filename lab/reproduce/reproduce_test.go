@@ -36,7 +36,7 @@ func testOptions(t *testing.T, table string) Options {
 	file := filepath.Join(dir, "job.yaml")
 	noError(t, os.WriteFile(file, []byte("name: grid\nwhat: {data: elsewhere, seed: 7, epochs: 2, model: {preset: tiny, width: 32}}\nhow: {stop_at: 3}\n"), 0o644))
 	return Options{Table: table, JobFile: file, Data: data, Dir: filepath.Join(dir, "grid"), Seeds: 2, Steps: 5, Workers: 1, Parallel: 1, CoverageUsers: DefaultCoverageUsers,
-		Opener: open.Opener{Getenv: func(string) string { return "" }}}
+		Opener: open.Opener{Stores: open.Stores{Getenv: func(string) string { return "" }}}}
 }
 
 // TestGrid checks that arms with the same job share a run, and that all runs have the same budget.

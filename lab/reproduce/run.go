@@ -172,7 +172,7 @@ func trainJob(
 	ctx context.Context, opener open.Opener, spec job.Spec, dir string, workers int,
 ) (from ringleader.Step, _ *checkpoints.State, _ error) {
 	o := local.Options{Job: spec, Dir: dir, Coordinators: 1, Workers: min(workers, spec.What.Shards)}
-	c, err := opener.LoadCheckpoint(ctx, dir, io.Discard)
+	c, err := opener.Stores.LoadCheckpoint(ctx, dir, io.Discard)
 	switch {
 	case err == nil && c.Manifest.Job == spec.What.Digest():
 		if c.State.Step == spec.LastStep() {
@@ -190,7 +190,7 @@ func trainJob(
 	if _, err := local.Run(ctx, opener, o, nil); err != nil {
 		return from, nil, err
 	}
-	if c, err = opener.LoadCheckpoint(ctx, dir, io.Discard); err != nil {
+	if c, err = opener.Stores.LoadCheckpoint(ctx, dir, io.Discard); err != nil {
 		return from, nil, err
 	}
 	return from, c.State, nil

@@ -43,7 +43,7 @@ func findStores(t *testing.T, root string) []string {
 // pruneRecordedStore returns the number of files that are gone.
 func pruneRecordedStore(t *testing.T, dir string) (deleted int) {
 	ctx := t.Context()
-	store, err := open.Opener{}.OpenStore(ctx, dir)
+	store, err := open.Stores{}.OpenStore(ctx, dir)
 	noError(t, err)
 	defer store.Close()
 	files, err := store.List(ctx, "")

@@ -49,7 +49,7 @@ func buildToday(t *testing.T) string {
 	return binary
 }
 
-var opener = open.Opener{Getenv: func(string) string { return "" }}
+var opener = open.Opener{Stores: open.Stores{Getenv: func(string) string { return "" }}}
 
 func noError(t *testing.T, err error) {
 	t.Helper()
@@ -90,11 +90,11 @@ func checkRun(t *testing.T, dir, data string) (notes string) {
 	t.Helper()
 	var warn strings.Builder
 	run := filepath.Join(dir, "run")
-	noError(t, runs.VerifyCheckpoints(t.Context(), opener, run, true, io.Discard))
+	noError(t, runs.VerifyCheckpoints(t.Context(), opener.Stores, run, true, io.Discard))
 	if _, err := runs.AuditUsers(t.Context(), opener, run, data, &warn); err != nil {
 		t.Errorf("audit: %v", err)
 	}
-	checkpoint, err := opener.LoadCheckpointWithJob(t.Context(), run, &warn)
+	checkpoint, err := opener.Stores.LoadCheckpointWithJob(t.Context(), run, &warn)
 	noError(t, err)
 	report, err := recommend.Evaluate(t.Context(), opener, checkpoint, recommend.EvaluateOptions{Data: data, TowersOnly: true}, &warn)
 	noError(t, err)
@@ -102,7 +102,7 @@ func checkRun(t *testing.T, dir, data string) (notes string) {
 
 	spec, _, err := opener.LoadJob(t.Context(), filepath.Join(dir, "job.yaml"), []string{"what.data=" + data})
 	noError(t, err)
-	resumed, err := opener.FindResume(t.Context(), spec, run, false, &warn)
+	resumed, err := (open.Starter{Opener: opener}).FindResume(t.Context(), spec, run, false, &warn)
 	if err != nil || resumed.Step != 40 {
 		t.Errorf("resume: %+v, %v", resumed, err)
 	}
@@ -111,7 +111,7 @@ func checkRun(t *testing.T, dir, data string) (notes string) {
 		t.Errorf("resume of a finished run: %s", notes)
 	}
 
-	embeddings, err := opener.OpenStore(t.Context(), filepath.Join(dir, "embeddings"))
+	embeddings, err := opener.Stores.OpenStore(t.Context(), filepath.Join(dir, "embeddings"))
 	noError(t, err)
 	defer embeddings.Close()
 	if m, err := serving.ReadManifest(t.Context(), embeddings, ""); err != nil || m.Users != 60 {

@@ -93,7 +93,7 @@ type realWorld struct {
 }
 
 func (f *ruleFixtures) newWorld(t *testing.T, kind runmodel.Kind, storeURL string) *realWorld {
-	store, err := open.Opener{Getenv: f.s3.Getenv}.OpenStore(t.Context(), storeURL)
+	store, err := open.Stores{Getenv: f.s3.Getenv}.OpenStore(t.Context(), storeURL)
 	noError(t, err)
 	t.Cleanup(store.Close)
 	w := &realWorld{site: newSite(t, f.today, t.TempDir(), f.python), shared: f, kind: kind, storeURL: storeURL, store: store}

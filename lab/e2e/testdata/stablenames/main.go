@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/cluster"
@@ -38,7 +37,6 @@ func main() {
 	store := filepath.Join(dir, "submitter")
 	submitter := &cluster.Submitter{
 		Client: func() (*client.Client, error) { return cl, nil },
-		Opener: backends.Opener{Getenv: os.Getenv, Environment: os.Environ()},
 		Warn:   os.Stderr,
 		Set:    []string{"how.store=" + store},
 	}

@@ -25,7 +25,7 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-var opener = Opener{Getenv: func(string) string { return "" }}
+var opener = Opener{Stores: Stores{Getenv: func(string) string { return "" }}}
 
 // writeCheckpoint writes a checkpoint with one tensor into a new store, and returns the store's
 // directory, the checkpoint's directory and the job.
@@ -36,7 +36,7 @@ func writeCheckpoint(t *testing.T) (storeDir, dir string, spec job.Spec) {
 	spec.What.Data, spec.What.Steps = "/data", 10
 	spec.What.DataDigest = strings.Repeat("0", 64)
 	storeDir = t.TempDir()
-	store, err := opener.OpenStore(t.Context(), storeDir)
+	store, err := opener.Stores.OpenStore(t.Context(), storeDir)
 	noError(t, err)
 	defer store.Close()
 	text, err := job.Canonical(spec)
@@ -49,7 +49,7 @@ func writeCheckpoint(t *testing.T) (storeDir, dir string, spec job.Spec) {
 
 func TestLoadCheckpoint(t *testing.T) {
 	storeDir, dir, spec := writeCheckpoint(t)
-	want, err := opener.LoadCheckpointWithJob(t.Context(), storeDir, io.Discard)
+	want, err := opener.Stores.LoadCheckpointWithJob(t.Context(), storeDir, io.Discard)
 	noError(t, err)
 	if want.Job.What.Digest() != spec.What.Digest() || want.URL != "file://"+filepath.Join(storeDir, dir) {
 		t.Errorf("job %+v in %s", want.Job, want.URL)
@@ -64,13 +64,13 @@ func TestLoadCheckpoint(t *testing.T) {
 	renamed := filepath.Join(t.TempDir(), "renamed")
 	noError(t, os.CopyFS(renamed, os.DirFS(filepath.Join(storeDir, dir))))
 	for _, runURL := range []string{filepath.Join(storeDir, dir), "file://" + storeDir, storeDir + "/", run, localRun, renamed} {
-		if c, err := opener.LoadCheckpoint(t.Context(), runURL, io.Discard); err != nil || c.State.Digest() != want.State.Digest() {
+		if c, err := opener.Stores.LoadCheckpoint(t.Context(), runURL, io.Discard); err != nil || c.State.Digest() != want.State.Digest() {
 			t.Errorf("%s: %v", runURL, err)
 		}
 	}
 	noError(t, os.WriteFile(filepath.Join(run, RunJob), []byte("{"), 0o644))
 	for _, runURL := range []string{run, filepath.Join(run, "none"), t.TempDir()} {
-		if _, err := opener.LoadCheckpoint(t.Context(), runURL, io.Discard); exitcode.Of(t.Context(), err) != exitcode.Input {
+		if _, err := opener.Stores.LoadCheckpoint(t.Context(), runURL, io.Discard); exitcode.Of(t.Context(), err) != exitcode.Input {
 			t.Errorf("%s has no checkpoint: %v, want exit code %d", runURL, err, exitcode.Input)
 		}
 	}
@@ -79,20 +79,22 @@ func TestLoadCheckpoint(t *testing.T) {
 	}
 }
 
-func TestCheckOwner(t *testing.T) {
+func TestCheckStore(t *testing.T) {
 	storeDir, _, spec := writeCheckpoint(t)
 	missing := filepath.Join(t.TempDir(), "missing")
 	for _, dir := range []string{storeDir, t.TempDir(), missing} {
-		if err := opener.CheckOwner(t.Context(), dir, spec.What.Digest()); err != nil {
+		spec.How.Store = dir
+		if err := opener.Stores.CheckStore(t.Context(), spec); err != nil {
 			t.Errorf("%s: %v", dir, err)
 		}
 	}
 	if _, err := os.Stat(missing); err == nil {
-		t.Error("CheckOwner created a store")
+		t.Error("CheckStore created a store")
 	}
-	other := spec.What
-	other.Seed++
-	err := opener.CheckOwner(t.Context(), storeDir, other.Digest())
+	other := spec
+	other.What.Seed++
+	other.How.Store = storeDir
+	err := opener.Stores.CheckStore(t.Context(), other)
 	if exitcode.Of(t.Context(), err) != exitcode.Input || !strings.Contains(err.Error(), spec.What.Digest().String()) {
 		t.Errorf("the store of another job: %v, want an error with its digest", err)
 	}
@@ -105,7 +107,8 @@ func TestOwnerOfSilentStore(t *testing.T) {
 	_, err := checkpoints.Write(t.Context(), store, "", checkpoints.Start(1, nil), []byte("{}"), checkpoints.Manifest{})
 	noError(t, err)
 	store.Refuse("open", checkpoints.ErrUnavailable)
-	if err := (Opener{Relayed: store}).CheckOwner(t.Context(), store.URL(), 2); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
+	stores := Stores{Relayed: []checkpoints.Store{store}}
+	if err := stores.CheckStore(t.Context(), job.Spec{How: job.How{Store: store.URL()}}); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
 		t.Errorf("%v, want exit code %d", err, exitcode.Unreachable)
 	}
 }
@@ -115,30 +118,30 @@ func TestCheckRemoteStore(t *testing.T) {
 	spec.What.Seed++
 	spec.How.Store = storeDir
 	var notes strings.Builder
-	if err := opener.CheckRemoteStore(t.Context(), spec, &notes); exitcode.Of(t.Context(), err) != exitcode.Input || notes.Len() > 0 {
+	if err := opener.Stores.CheckRemoteStore(t.Context(), spec, &notes); exitcode.Of(t.Context(), err) != exitcode.Input || notes.Len() > 0 {
 		t.Errorf("the store of another job: %v, want exit code %d", err, exitcode.Input)
 	}
 	file := filepath.Join(t.TempDir(), "file")
 	noError(t, os.WriteFile(file, nil, 0o644))
 	spec.How.Store = filepath.Join(file, "store")
-	if err := opener.CheckRemoteStore(t.Context(), spec, &notes); err != nil || !strings.Contains(notes.String(), "cannot be read from here") {
+	if err := opener.Stores.CheckRemoteStore(t.Context(), spec, &notes); err != nil || !strings.Contains(notes.String(), "cannot be read from here") {
 		t.Errorf("an unreadable store: %v, %s; want only a note", err, notes.String())
 	}
 }
 
 func TestProbeStore(t *testing.T) {
 	dir := t.TempDir()
-	noError(t, opener.ProbeStore(t.Context(), dir))
+	noError(t, opener.Stores.ProbeStore(t.Context(), dir))
 	file := filepath.Join(dir, "file")
 	noError(t, os.WriteFile(file, nil, 0o644))
-	if err := opener.ProbeStore(t.Context(), filepath.Join(file, "store")); exitcode.Of(t.Context(), err) != exitcode.Input {
+	if err := opener.Stores.ProbeStore(t.Context(), filepath.Join(file, "store")); exitcode.Of(t.Context(), err) != exitcode.Input {
 		t.Errorf("a store below a file: %v", err)
 	}
 }
 
 func TestURLs(t *testing.T) {
 	for _, bad := range []string{"", "http://x/y", "file://host/x", "file://", "s3://"} {
-		if _, err := opener.OpenStore(t.Context(), bad); exitcode.Of(t.Context(), err) != exitcode.Usage {
+		if _, err := opener.Stores.OpenStore(t.Context(), bad); exitcode.Of(t.Context(), err) != exitcode.Usage {
 			t.Errorf("store URL %q: %v, want exit code %d", bad, err, exitcode.Usage)
 		}
 	}
@@ -176,7 +179,7 @@ func TestAllowedStores(t *testing.T) {
 	allowed := filepath.Join(root, "jobs")
 	noError(t, os.Mkdir(allowed, 0o755))
 	noError(t, os.Symlink(root, filepath.Join(allowed, "link")))
-	o := Opener{Getenv: func(name string) string {
+	o := Stores{Getenv: func(name string) string {
 		return map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": "http://127.0.0.1:1"}[name]
 	}, Allowed: []string{allowed, "s3://bucket/jobs"}}
 	for storeURL, want := range map[string]bool{
