@@ -11,7 +11,7 @@ import (
 
 // isFork tells whether the checkpoint that the generation loads is the source of a fork. The
 // assignment does not say so if the job continues a checkpoint whose digest an earlier version has
-// computed in another way: see isFormerJob in package backends.
+// computed in another way: see isFormerJob in package open.
 func (g *generation) isFork(st *checkpoints.State) bool {
 	return g.assign.Fork || st.Job != g.spec.What.Digest()
 }

@@ -105,7 +105,7 @@ func TestDeniedStore(t *testing.T) {
 			o, spec, request := w.describe(runmodel.Command{}, runmodel.Inputs{})
 			_, err := o.PinData(t.Context(), &spec)
 			must(t, err)
-			if start, err := open.Starter{Opener: o}.ChooseStart(t.Context(), spec, request, io.Discard); !errors.Is(err, job.ErrStartUnknown) {
+			if start, err := (open.Starter{Opener: o}).ChooseStart(t.Context(), spec, request, io.Discard); !errors.Is(err, job.ErrStartUnknown) {
 				t.Errorf("%s: %+v, %v; want the job to wait", name, start, err)
 			}
 		})

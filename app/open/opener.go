@@ -11,7 +11,6 @@ package open
 import (
 	"context"
 	"log/slog"
-	"os"
 
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
@@ -41,9 +40,4 @@ type Opener struct {
 
 	// pinModel replaces the part of PinData that opens the program or the data set. Tests set it.
 	pinModel func(context.Context, *job.Spec) (training.Trainable, error)
-}
-
-// FromEnvironment returns an opener with the credentials and the variables of this process.
-func FromEnvironment() Opener {
-	return Opener{Stores: Stores{Getenv: os.Getenv}, Environment: os.Environ()}
 }

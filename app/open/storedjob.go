@@ -43,7 +43,8 @@ func (o Opener) readStoredJob(ctx context.Context, set []string, r StartRequest)
 	run := r.Resume
 	c, err := o.Stores.PeekResumed(ctx, run, r.Store)
 	if r.Store != "" {
-		own, _ := o.Stores.PeekResumed(ctx, r.Store, r.Store) // surveyStore reports a store's errors
+		// surveyStore reports a store's errors.
+		own, _ := o.Stores.PeekResumed(ctx, r.Store, r.Store)
 		if c == nil || own != nil && o.isReplaced(ctx, c, own, r) {
 			c = own
 		}

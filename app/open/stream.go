@@ -17,14 +17,17 @@ func (j Opening) openOrigin(ctx context.Context, w *job.What) (*program.Origin, 
 	if !w.Program.Stream || j.Resumed == "" {
 		return nil, 0, nil
 	}
-	c, err := j.Opener.Stores.readCheckpoint(ctx, j.newRequest(j.Resumed, io.Discard), false) // FindResume names damaged ones
+	stores := j.Opener.Stores
+	// FindResume names damaged checkpoints.
+	c, err := stores.readCheckpoint(ctx, j.newRequest(j.Resumed, io.Discard), false)
 	if err != nil {
 		return nil, 0, err
 	}
-	if j.Opener.Stores.readJob(ctx, c) != nil || !c.Job.What.Program.Stream { // Go programs may store any JSON
+	// Go programs may store any JSON as their job.
+	if stores.readJob(ctx, c) != nil || !c.Job.What.Program.Stream {
 		return nil, c.Manifest.Step, nil
 	}
-	store, dir, err := j.Opener.Stores.reopenCheckpoint(ctx, c)
+	store, dir, err := stores.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/program"
 )
 
-// Package backends decides from the store where a job starts. The directory of a local run only
+// Package open decides from the store where a job starts. The directory of a local run only
 // records which command it belongs to, so that the files of two runs are never mixed.
 const originFile = ".origin" // the command's --resume and --fork; absent without them
 
@@ -48,7 +48,7 @@ func (o *Options) readAttempt() *open.Attempt {
 	return open.ReadAttempt(o.Dir)
 }
 
-// requestStart describes the options to package backends.
+// requestStart describes the options to package open.
 func (o *Options) requestStart(ctx context.Context, stores open.Stores) open.StartRequest {
 	store := cmp.Or(o.Job.How.Store, filepath.Join(o.Dir, open.RunStore))
 	r := open.StartRequest{StartNames: o.Names, Store: store, Resume: o.Resume, Fork: o.Fork, Attempt: o.attempt, Missing: o.Missing}

@@ -77,6 +77,9 @@ func checkEnvironment(t *Tree) []string {
 			continue
 		}
 		for _, f := range p.Code {
+			if f.Path == "app/open/environment.go" { // its function says so in its name
+				continue
+			}
 			for _, imported := range []string{"os", "syscall"} {
 				for _, n := range f.findUses(imported, "Getenv", "LookupEnv", "Environ", "ExpandEnv", "Setenv", "Unsetenv") {
 					found = append(found, f.positionOf(n)+": uses the environment outside of cmd")

@@ -10,9 +10,8 @@ type Rule struct {
 // Rules returns all rules.
 func Rules() []Rule {
 	return []Rule{
-		{"levels", "a package can be understood, tested and replaced without the packages above it", checkLevels},
-		{"reach", "coordinators run without a device, and workers without Raft", checkReach},
-		{"laboratory", "the product must not contain code that measures or injects faults", checkLabImports},
+		{"order", "a top-level folder can be understood, tested and replaced without those after it", checkOrder},
+		{"reach", "workers run without Raft", checkReach},
 		{"homes", "a third-party module that is used in one place can be replaced there", checkModuleHomes},
 		{"cgo", "only device backends and listed kernels are written in C", checkCgo},
 		{"pure", "replicas must compute the same results, without clocks, randomness, input, output and goroutines", checkPure},

@@ -2,7 +2,7 @@
 // to this repository, and each rule to small trees in memory that break it.
 //
 // The package parses files itself and does not use the go command, so that files with build tags
-// (device/cuda) are checked too.
+// (worker/device/cuda) are checked too.
 package repo
 
 import (

@@ -1,5 +1,6 @@
 // Package spelling finds the name under which an import has stored an id or an action type of a
-// log. The import applies the same two rules in SQL; see dataset/importer/spelling.go.
+// log. The import applies the same two rules in SQL; see dataset/importer/spelling.go. The
+// package also reads the lists of ids that people write.
 package spelling
 
 import (

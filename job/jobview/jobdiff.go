@@ -1,4 +1,5 @@
-// Package jobview chooses the fields that a comparison of jobs shows, in the terminal and on pages.
+// Package jobview compares jobs. It names the fields in which two jobs differ, and chooses those
+// that a comparison shows in the terminal and on pages.
 package jobview
 
 import (

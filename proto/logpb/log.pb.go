@@ -984,7 +984,7 @@ type Demand struct {
 	// Describes the arithmetic of the machine that has opened the program. No rule of the log reads it.
 	HostProbe   string       `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`
 	StoredFiles *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
-	// The oldest release that can read the job (internal/release), and the setting that needs it.
+	// The oldest release that can read the job (coordinator/release), and the setting that needs it.
 	// Leaders before version 0.12 set only needs09 and needs011.
 	MinLevel        int32  `protobuf:"varint,170,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
 	MinLevelSetting string `protobuf:"bytes,171,opt,name=min_level_setting,json=minLevelSetting,proto3" json:"min_level_setting,omitempty"`

@@ -1324,7 +1324,7 @@ type Register struct {
 	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`            // the worker knows Prepare.start
 	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"` // the worker wants a Dismiss after this long without work; 0: never
 	Gang           *Gang                  `protobuf:"bytes,140,opt,name=gang,proto3" json:"gang,omitempty"`                                                // of holding
-	Level          int32                  `protobuf:"varint,170,opt,name=level,proto3" json:"level,omitempty"`                                             // the worker's release (internal/release)
+	Level          int32                  `protobuf:"varint,170,opt,name=level,proto3" json:"level,omitempty"`                                             // the worker's release (coordinator/release)
 	Lineage        *Lineage               `protobuf:"bytes,171,opt,name=lineage,proto3" json:"lineage,omitempty"`                                          // of the worker's last cluster, with all that it has left for restored ones
 	ClusterFailed  bool                   `protobuf:"varint,172,opt,name=cluster_failed,json=clusterFailed,proto3" json:"cluster_failed,omitempty"`        // the worker has just found that this cluster has no majority
 	unknownFields  protoimpl.UnknownFields

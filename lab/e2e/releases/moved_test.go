@@ -24,8 +24,8 @@ def gradient(params, batch, step, config):
 `
 
 // recordMovedStores leaves a coordinator whose stores have moved from "before" to "jobs". One store
-// has three nights, of which the second has a mark. A paused job will continue the run of the other.
-// An exported model names its job.
+// has three nights, of which the second has a mark. A paused job will continue the run of the
+// other. An exported model names its job.
 func (s *site) recordMovedStores() {
 	c := s.enterFolder("moved")
 	c.writeFile("configured.py", s.readFile("plane.py")+configuredGradient)

@@ -1,4 +1,4 @@
-"""The messages about a program's files: see pyproc/filerequests.go and internal/project."""
+"""The messages about a program's files: see pyproc/filerequests.go and job/project."""
 
 from __future__ import annotations
 

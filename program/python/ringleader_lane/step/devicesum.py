@@ -1,4 +1,4 @@
-"""Sums gradients on a GPU, as words of exact32: see exact/block.go for the formulas.
+"""Sums gradients on a GPU, as words of exact32: see allreduce/exact/block.go for the formulas.
 
 A step then copies one vector of words to the host, whatever its number of shards. Only operators
 whose results IEEE 754 fixes are used, so the words are those of words.c.
