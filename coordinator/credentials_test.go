@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -117,7 +118,7 @@ func TestNoOneSeesNamesOfParts(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {
 		j := c.submitJob("", newSpec(t, func(s *job.Spec) {
 			s.What.Program = job.Program{File: "/train.py", Source: "pass", Examples: 64, Stream: true, DataSample: "64:1a2b a%3Fsig=hunter=0"}
-			s.What.Data, s.What.Model, s.What.Loss, s.What.Negatives = "", job.Model{}, job.Loss{}, job.Negatives{}
+			s.What.Data, s.What.Model, s.What.Loss, s.What.Negatives = "", recspec.Model{}, recspec.Loss{}, recspec.Negatives{}
 		}))
 		for _, shown := range []*rpcpb.JobInfo{j, c.getJob(j.Id)} {
 			if spec := string(shown.Spec); strings.Contains(spec, "hunter") || !strings.Contains(spec, `"64:1a2b"`) {

@@ -7,6 +7,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -14,7 +15,7 @@ import (
 func newHubRequest(t *testing.T, key string) *rpcpb.SubmitJobRequest {
 	return &rpcpb.SubmitJobRequest{Key: key, Spec: newSpec(t, func(s *job.Spec) {
 		s.What.Program, s.What.Data = job.Program{File: "/train.py", Source: "pass", Examples: 64}, ""
-		s.What.Model, s.What.Loss, s.What.Negatives = job.Model{}, job.Loss{}, job.Negatives{}
+		s.What.Model, s.What.Loss, s.What.Negatives = recspec.Model{}, recspec.Loss{}, recspec.Negatives{}
 		s.How.Secrets, s.How.Queue = "HF_TOKEN", "ads"
 	})}
 }

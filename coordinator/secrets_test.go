@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -34,7 +35,7 @@ func setHubToken(t *testing.T, by *client.Client, person, queue, value string) e
 func submitWithHubToken(t *testing.T, by *client.Client) (*rpcpb.JobInfo, error) {
 	return by.Submit(t.Context(), &rpcpb.SubmitJobRequest{Spec: newSpec(t, func(s *job.Spec) {
 		s.What.Program, s.What.Data = job.Program{File: "/train.py", Source: "pass", Examples: 64}, ""
-		s.What.Model, s.What.Loss, s.What.Negatives = job.Model{}, job.Loss{}, job.Negatives{}
+		s.What.Model, s.What.Loss, s.What.Negatives = recspec.Model{}, recspec.Loss{}, recspec.Negatives{}
 		s.How.Secrets, s.How.Queue = "HF_TOKEN", "ads"
 	})})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // TestCloseOthers checks that a cache can lose the files of closed shards, but not those of open
@@ -20,7 +21,7 @@ func TestCloseOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	s, err := dataset.NewSampler(d, job.What{Seed: 7, Shards: 6, UsersPerShard: 4, Steps: 50, Model: job.Model{Window: 6}, Loss: job.Loss{HorizonDays: 9}, Negatives: job.Negatives{InBatch: 10}})
+	s, err := dataset.NewSampler(d, job.What{Seed: 7, Shards: 6, UsersPerShard: 4, Steps: 50, Model: recspec.Model{Window: 6}, Loss: recspec.Loss{HorizonDays: 9}, Negatives: recspec.Negatives{InBatch: 10}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // Inputs says what a model reads of a data set. A checkpoint keeps it, because the shapes of its
@@ -82,7 +83,7 @@ func (d *Dataset) Inputs(ctx context.Context, w job.What) (*Inputs, error) {
 		}
 		in.Catalogue = newCatalogue(d.itemTexts())
 	}
-	if w.Task != job.TaskRank || m.Ranking == nil {
+	if w.Task != recspec.TaskRank || m.Ranking == nil {
 		return in, nil
 	}
 	_, interests, err := d.Interests(ctx)

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 func TestLogQIsTheExpectation(t *testing.T) {
@@ -63,7 +63,7 @@ func TestLogQFloor(t *testing.T) {
 func TestPoolMultiplicityMatchesQ(t *testing.T) {
 	d := randomDataset(10, 61)
 	w := what(1, 1)
-	w.Negatives = job.Negatives{InBatch: 12, Random: 6}
+	w.Negatives = recspec.Negatives{InBatch: 12, Random: 6}
 	w.Loss.HorizonDays = 1000 // all trainable users have valid ends
 	s := sampler(t, d, w)
 	if n := len(s.shards[0].users); n != d.meta.TrainableUsers {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // rankingData returns a data set with users whose actions and requests are an hour apart.
@@ -35,7 +36,7 @@ func rankingData(t *testing.T, users int) *Dataset {
 }
 
 func rankingWhat() job.What {
-	return job.What{Seed: 3, Shards: 3, UsersPerShard: 4, Epochs: 2, Ranker: job.Ranker{User: job.NoUserVector, Past: 10, MaskHours: 5}}
+	return job.What{Seed: 3, Shards: 3, UsersPerShard: 4, Epochs: 2, Ranker: recspec.Ranker{User: recspec.NoUserVector, Past: 10, MaskHours: 5}}
 }
 
 // TestEpochOfRequests: in an epoch, a shard trains each of its requests before the cut once.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // bruteEnds follows the definition: an action at time t <= cut, the last one of its time, with a
@@ -118,7 +118,7 @@ func TestEveryValidEndIsDrawnAboutEquallyOften(t *testing.T) {
 		oldest int32 // of the ends; the newest is 4, since the sixth action has no later positive
 	}{{false, 6, 0}, {false, 3, 0}, {true, 1, 0}, {true, 3, 2}, {true, 5, 4}, {true, 6, 4}} {
 		w := what(1, 1)
-		w.Negatives, w.Loss.HorizonDays = job.Negatives{InBatch: 4, Random: 6}, 5
+		w.Negatives, w.Loss.HorizonDays = recspec.Negatives{InBatch: 4, Random: 6}, 5
 		w.Loss.FullWindows, w.Model.Window = c.full, c.window
 		s := sampler(t, d, w)
 		var b Batch

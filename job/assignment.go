@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // parseAssignments returns a layer for each assignment.
@@ -16,7 +18,7 @@ func parseAssignments(assignments []string) (layers []layer, errs []error) {
 	for _, a := range assignments {
 		tree, err := parseAssignment(a)
 		errs = append(errs, err)
-		layers = append(layers, layer{"--set " + clipText(a), tree})
+		layers = append(layers, layer{"--set " + check.ClipText(a), tree})
 	}
 	return layers, errs
 }
@@ -25,12 +27,12 @@ func parseAssignments(assignments []string) (layers []layer, errs []error) {
 func parseAssignment(text string) (*yaml.Node, error) {
 	path, value, ok := strings.Cut(text, "=")
 	if !ok || path == "" {
-		return nil, fmt.Errorf("set %q: want field=value, as in what.seed=7", clipText(text))
+		return nil, fmt.Errorf("set %q: want field=value, as in what.seed=7", check.ClipText(text))
 	}
 	keys := strings.Split(path, ".")
 	n, err := parseAssignedValue(findFieldType(keys), value)
 	if err != nil {
-		return nil, fmt.Errorf("--set %s: %w; want YAML, as in {name: value}", clipText(text), err)
+		return nil, fmt.Errorf("--set %s: %w; want YAML, as in {name: value}", check.ClipText(text), err)
 	}
 	for _, key := range slices.Backward(keys) {
 		n = &yaml.Node{

@@ -3,6 +3,8 @@ package job
 import (
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // Corrections names changes to the way in which a program is loaded, with spaces between them. They
@@ -35,7 +37,7 @@ func (c Corrections) Without(others Corrections) Corrections {
 
 func (c *checker) checkCorrections(given Corrections) {
 	if given.Without(AllCorrections) != "" || len(given) > len(AllCorrections) {
-		c.addError("what.program.corrections", "is %q; expected no value: submitting the job fills it in with some of %q",
-			clipText(string(given)), AllCorrections)
+		c.AddError("what.program.corrections", "is %q; expected no value: submitting the job fills it in with some of %q",
+			check.ClipText(string(given)), AllCorrections)
 	}
 }

@@ -3,6 +3,8 @@ package job
 import (
 	"fmt"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // String returns the text that job files use: "2s".
@@ -15,7 +17,7 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil
 func (d *Duration) UnmarshalText(text []byte) error {
 	v, err := time.ParseDuration(string(text))
 	if err != nil {
-		return fmt.Errorf("duration %q: want a number and a unit, as in 500ms, 2s, 1m30s", clipText(string(text)))
+		return fmt.Errorf("duration %q: want a number and a unit, as in 500ms, 2s, 1m30s", check.ClipText(string(text)))
 	}
 	*d = Duration(v)
 	return nil

@@ -3,7 +3,8 @@ package job
 import (
 	"fmt"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // FieldError is one error in a job: the field, with dots, and what is wrong with its value.
@@ -20,19 +21,6 @@ func (e *FieldError) Error() string {
 	return e.Field + " " + e.Text
 }
 
-// clipText shortens a long value for an error text.
-func clipText(s string) string {
-	const most = 60
-	if len(s) <= most {
-		return s
-	}
-	cut := most
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + "..."
-}
-
 // unknownKeyError names the allowed keys, and the one that is most like the unknown key.
 func unknownKeyError(field, key string, allowed []string) error {
 	hint := ""
@@ -44,7 +32,7 @@ func unknownKeyError(field, key string, allowed []string) error {
 		where = "under " + field
 	}
 	return &FieldError{Text: fmt.Sprintf("unknown key %q %s%s (allowed: %s)",
-		clipText(key), where, hint, strings.Join(allowed, ", "))}
+		check.ClipText(key), where, hint, strings.Join(allowed, ", "))}
 }
 
 // nearestKey returns the allowed key that needs the fewest edits, or nothing if every key needs

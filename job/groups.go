@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // ParameterGroup gives some parameters their own settings of the optimizer. A nil field changes
@@ -117,24 +118,24 @@ func findBareStar(doc []byte) string {
 func (c *checker) checkGroups(field string, o *Optimizer) {
 	list, err := o.Groups.List()
 	if err != nil {
-		c.addError(field, "is %q; want a list of groups in JSON: %v", clipText(string(o.Groups)), err)
+		c.AddError(field, "is %q; want a list of groups in JSON: %v", check.ClipText(string(o.Groups)), err)
 		return
 	}
 	if len(list) > maxGroups {
-		c.addError(field, "has %d groups; want at most %d", len(list), maxGroups)
+		c.AddError(field, "has %d groups; want at most %d", len(list), maxGroups)
 		return
 	}
 	for i, g := range list {
 		at := fmt.Sprintf("%s[%d]", field, i)
-		if g.Params == "" || len(g.Params) > maxPattern || !isPrintable(g.Params) {
-			c.addError(at+".params", `is %q; want a pattern of names, as in "head.*", of 1 to %d bytes`,
-				clipText(g.Params), maxPattern)
+		if g.Params == "" || len(g.Params) > maxPattern || !check.IsPrintable(g.Params) {
+			c.AddError(at+".params", `is %q; want a pattern of names, as in "head.*", of 1 to %d bytes`,
+				check.ClipText(g.Params), maxPattern)
 		}
 		if g.LR == nil && g.WeightDecay == nil {
-			c.addError(at, "changes nothing; want lr, weight_decay or both")
+			c.AddError(at, "changes nothing; want lr, weight_decay or both")
 		}
 		if g.LR != nil {
-			c.checkNumber(at+".lr", *g.LR, *g.LR >= 0 && *g.LR <= o.maxLR(),
+			c.CheckNumber(at+".lr", *g.LR, *g.LR >= 0 && *g.LR <= o.maxLR(),
 				fmt.Sprintf("at least 0, at most %g", o.maxLR()))
 		}
 		if g.WeightDecay != nil {

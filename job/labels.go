@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // Labels are names with values that say where workers are, such as the rack. The text has the form
@@ -40,7 +42,7 @@ func LabelsOf(values map[string]string) (Labels, error) {
 
 func badLabel(text string) error {
 	return fmt.Errorf("has the label %q; want NAME=VALUE, as in rack=a7, each of 1 to 63 letters, digits, dots, "+
-		"dashes and underscores, with a letter or a digit first", clipText(text))
+		"dashes and underscores, with a letter or a digit first", check.ClipText(text))
 }
 
 // ParseLabels reads labels of the form "rack=a7".
@@ -53,7 +55,7 @@ func ParseLabels(texts []string) (Labels, error) {
 		}
 		if before, ok := values[name]; ok {
 			return "", fmt.Errorf("has two values for %q: %q and %q; want one",
-				clipText(name), clipText(before), clipText(value))
+				check.ClipText(name), check.ClipText(before), check.ClipText(value))
 		}
 		values[name] = value
 	}
@@ -106,9 +108,9 @@ func (l *Labels) mergeNode(n *yaml.Node) error {
 			return errors.New("has a name that is no text; want names and values, as in {rack: a7}")
 		case value.Kind != yaml.ScalarNode || value.Tag == "!!null":
 			return fmt.Errorf("has %s for %q; want one value, as in {rack: a7}",
-				describeNode(value), clipText(name.Value))
+				describeNode(value), check.ClipText(name.Value))
 		case given[name.Value]:
-			return fmt.Errorf("has %q twice", clipText(name.Value))
+			return fmt.Errorf("has %q twice", check.ClipText(name.Value))
 		}
 		values[name.Value], given[name.Value] = value.Value, true
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // noteNewKeys names the keys of a program's config that the job file does not have. Only the
@@ -35,7 +37,7 @@ func compareKeys(path string, inFile, assigned any) (notes []string) {
 				hint = fmt.Sprintf("; did you mean %q?", near)
 			}
 			notes = append(notes, fmt.Sprintf(
-				"the job file has no key %q under %s, so it changes nothing unless the program reads it%s", clipText(key), path, hint))
+				"the job file has no key %q under %s, so it changes nothing unless the program reads it%s", check.ClipText(key), path, hint))
 		}
 	case []any:
 		if reflect.DeepEqual(inFile, assigned) { // the search below is quadratic

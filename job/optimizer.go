@@ -3,6 +3,8 @@ package job
 import (
 	"fmt"
 	"reflect"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // Optimizer describes the update. Fields that the named optimizer does not have are 0.
@@ -103,30 +105,30 @@ func (c *checker) checkOptimizer(o *Optimizer) {
 		c.checkOptimizerOfProgram(o)
 		return
 	}
-	known := len(c.errs)
-	c.checkChoice(at+"name", o.Name, AdamW, Adam, SGD, Lion, OfProgram)
-	isNamed := known == len(c.errs)
+	known := len(c.listErrors())
+	c.CheckChoice(at+"name", o.Name, AdamW, Adam, SGD, Lion, OfProgram)
+	isNamed := known == len(c.listErrors())
 	// check checks a field that only some optimizers have.
 	check := func(field string, has bool, x float64, ok bool, want string) {
 		if has {
-			c.checkNumber(at+field, x, ok, want)
+			c.CheckNumber(at+field, x, ok, want)
 		} else if isNamed && x != 0 {
-			c.addError(at+field, "is %g; want 0 or no value, because the optimizer %s has no %s", x, o.Name, field)
+			c.AddError(at+field, "is %g; want 0 or no value, because the optimizer %s has no %s", x, o.Name, field)
 		}
 	}
 	const fraction = "at least 0, less than 1"
-	c.checkNumber(at+"lr", o.LR, o.LR > 0 && o.LR <= o.maxLR(), fmt.Sprintf("more than 0, at most %g", o.maxLR()))
+	c.CheckNumber(at+"lr", o.LR, o.LR > 0 && o.LR <= o.maxLR(), fmt.Sprintf("more than 0, at most %g", o.maxLR()))
 	check("beta1", o.Name != SGD, o.Beta1, o.Beta1 >= 0 && o.Beta1 < 1, fraction)
 	check("beta2", o.Name != SGD, o.Beta2, o.Beta2 >= 0 && o.Beta2 < 1, fraction)
 	check("eps", o.IsAdam(), o.Eps, o.Eps >= 1e-16 && o.Eps <= .01, "at least 1e-16, at most 0.01")
 	check("momentum", o.Name == SGD, o.Momentum, o.Momentum >= 0 && o.Momentum < 1, fraction)
 	if o.Nesterov && (o.Name != SGD || o.Momentum == 0) {
-		c.addError(at+"nesterov", "is true; want false, or the optimizer sgd with a momentum above 0")
+		c.AddError(at+"nesterov", "is true; want false, or the optimizer sgd with a momentum above 0")
 	}
 	c.checkDecay(at+"weight_decay", o.WeightDecay, o)
-	c.checkChoice(at+"schedule", o.Schedule, "cosine", "constant", "linear")
-	c.checkNumber(at+"warmup", o.Warmup, o.Warmup >= 0 && o.Warmup < 1, "a fraction of the steps: "+fraction)
-	c.checkNumber(at+"clip", o.Clip, o.Clip >= 0 && o.Clip <= 1e6, "a norm, at most 1e6, or 0 for none")
+	c.CheckChoice(at+"schedule", o.Schedule, "cosine", "constant", "linear")
+	c.CheckNumber(at+"warmup", o.Warmup, o.Warmup >= 0 && o.Warmup < 1, "a fraction of the steps: "+fraction)
+	c.CheckNumber(at+"clip", o.Clip, o.Clip >= 0 && o.Clip <= 1e6, "a norm, at most 1e6, or 0 for none")
 	c.checkGroups(at+"groups", o)
 }
 
@@ -134,15 +136,15 @@ func (c *checker) checkOptimizer(o *Optimizer) {
 func (c *checker) checkOptimizerOfProgram(o *Optimizer) {
 	for field, value := range reflect.ValueOf(*o).Fields() {
 		if field.Name != "Name" && !value.IsZero() {
-			c.addError("what.optimizer."+field.Tag.Get("yaml"), "is %s; want no value, because the program has its own "+
-				"optimizer: pass values to it in what.program.config", clipText(fmt.Sprint(value)))
+			c.AddError("what.optimizer."+field.Tag.Get("yaml"), "is %s; want no value, because the program has its own "+
+				"optimizer: pass values to it in what.program.config", check.ClipText(fmt.Sprint(value)))
 		}
 	}
 }
 
 func (c *checker) checkDecay(field string, decay float64, o *Optimizer) {
 	if o.Name == Adam && decay != 0 {
-		c.addError(field, "is %g; want 0 for the optimizer adam, or the optimizer adamw", decay)
+		c.AddError(field, "is %g; want 0 for the optimizer adam, or the optimizer adamw", decay)
 	}
-	c.checkNumber(field, decay, decay >= 0 && decay <= 1, "at least 0, at most 1")
+	c.CheckNumber(field, decay, decay >= 0 && decay <= 1, "at least 0, at most 1")
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 const minimal = "what: {data: d, steps: 10}\nhow: {store: s}\n"
@@ -47,14 +48,14 @@ func TestPresetsAreValid(t *testing.T) {
 		"tiny": {1, 32, 128, 32, 16}, "small": {2, 128, 512, 128, 64}, "next_item": {2, 128, 512, 128, 64},
 		"pinnerformer": {6, 768, 3072, 256, 256},
 	}
-	for _, name := range job.Presets() {
+	for _, name := range recspec.Presets() {
 		m := parse(t, minimal, "what.model.preset="+name).What.Model
 		if got := [5]int{m.Layers, m.Width, m.FFN, m.Dim, m.Window}; got != sizes[name] || m.Preset != name {
 			t.Errorf("%s: %v, want %v", name, got, sizes[name])
 		}
 	}
 	w := parse(t, minimal, "what.model.preset=pinnerformer").What
-	if w.UsersPerShard != 128 || w.Negatives != (job.Negatives{InBatch: 5000, Random: 8192}) {
+	if w.UsersPerShard != 128 || w.Negatives != (recspec.Negatives{InBatch: 5000, Random: 8192}) {
 		t.Errorf("pinnerformer: %+v", w)
 	}
 	if l := parse(t, minimal, "what.model.preset=next_item").What.Loss; l.Objective != "sasrec" || l.NewestWeight != "one" {
@@ -79,7 +80,7 @@ how: {store: s, checkpoint: {every: 0}}
 	if m.Dropout != 0 || m.Layers != 1 || m.FFN != 300 || o.Clip != 0 || o.WeightDecay != 0 || o.LR != .5 || o.Beta2 != .98 {
 		t.Errorf("model %+v, optimizer %+v", m, o)
 	}
-	if s.What.Negatives != (job.Negatives{InBatch: 256}) || s.What.UsersPerShard != 3 || s.How.Checkpoint != (job.Checkpoint{Every: 0, Keep: 3}) {
+	if s.What.Negatives != (recspec.Negatives{InBatch: 256}) || s.What.UsersPerShard != 3 || s.How.Checkpoint != (job.Checkpoint{Every: 0, Keep: 3}) {
 		t.Errorf("%+v", s)
 	}
 	if s := parse(t, minimal, "what.model.width=64", "what.model.dim=64"); s.What.Model.FFN != 256 {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 const withProgram = `
@@ -21,7 +22,7 @@ func TestProgramJob(t *testing.T) {
 	if got := s.What.Program.Config; string(got) != want {
 		t.Errorf("config\n got  %s\n want %s", got, want)
 	}
-	if s.What.Program.File != "/jobs/train.py" || s.How.Python != "/jobs/.venv/bin/python" || s.What.UsersPerShard != 3 || s.What.Model != (job.Model{}) {
+	if s.What.Program.File != "/jobs/train.py" || s.How.Python != "/jobs/.venv/bin/python" || s.What.UsersPerShard != 3 || s.What.Model != (recspec.Model{}) {
 		t.Errorf("job %+v: want places below the file's folder, 3 examples, and no model", s)
 	}
 	text, err := job.Canonical(s)

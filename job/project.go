@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // Inline is the value of what.program.environment with which the program's own file names its
@@ -51,7 +53,7 @@ func (p *Patterns) mergeNode(n *yaml.Node) error {
 	}
 	var list []string
 	for _, item := range items {
-		if item.Kind != yaml.ScalarNode || item.Tag == "!!null" || !isPrintable(item.Value) {
+		if item.Kind != yaml.ScalarNode || item.Tag == "!!null" || !check.IsPrintable(item.Value) {
 			return fmt.Errorf(`has %s; want a list of names, as in [configs, "*.json"]`, describeNode(item))
 		}
 		list = append(list, item.Value)
@@ -79,29 +81,29 @@ func (p *Program) resolvePlaces(dir string) {
 func (c *checker) checkProject(p *Program) {
 	name, err := filepath.Rel(p.Project, p.File)
 	switch {
-	case len(p.Archive) > 4096 || !isPrintable(p.Archive) || p.Archive != "" && p.Project != "":
-		c.addError("what.program.archive", "is %q; want no value: submitting the job fills it in", clipText(p.Archive))
+	case len(p.Archive) > 4096 || !check.IsPrintable(p.Archive) || p.Archive != "" && p.Project != "":
+		c.AddError("what.program.archive", "is %q; want no value: submitting the job fills it in", check.ClipText(p.Archive))
 	case p.HasProject() && (err != nil || !filepath.IsLocal(name)):
-		c.addError("what.program.project", "is %q; want a folder that contains %q", clipText(p.Project), clipText(p.File))
+		c.AddError("what.program.project", "is %q; want a folder that contains %q", check.ClipText(p.Project), check.ClipText(p.File))
 	}
 	patterns := p.Include.List()
 	if len(patterns) > maxPatterns {
-		c.addError("what.program.include", "has %d names; want at most %d", len(patterns), maxPatterns)
+		c.AddError("what.program.include", "has %d names; want at most %d", len(patterns), maxPatterns)
 	}
 	for _, pattern := range patterns {
-		if !filepath.IsLocal(pattern) || !isPrintable(pattern) {
-			c.addError("what.program.include", "has %q; want names within the project's folder, relative to it", clipText(pattern))
+		if !filepath.IsLocal(pattern) || !check.IsPrintable(pattern) {
+			c.AddError("what.program.include", "has %q; want names within the project's folder, relative to it", check.ClipText(pattern))
 		}
 	}
 	switch e := p.Environment; {
 	case e == "", e == Inline:
 	case !p.HasProject(): // a worker would look for the file on its own disk
-		c.addError("what.program.environment", "is %q, and the job has no project; want what.program.project, or %s",
-			clipText(e), Inline)
+		c.AddError("what.program.environment", "is %q, and the job has no project; want what.program.project, or %s",
+			check.ClipText(e), Inline)
 	case e == "uv.lock", e == "pyproject.toml", path.Clean(e) == name+".lock":
-	case !filepath.IsLocal(e) || !isPrintable(e) || path.Ext(e) != ".txt" && path.Ext(e) != ".in":
-		c.addError("what.program.environment", "is %q; want uv.lock, pyproject.toml, a file such as requirements.txt "+
-			"within the project's folder, %s, or the program's lock file %s.lock", clipText(e), Inline, clipText(name))
+	case !filepath.IsLocal(e) || !check.IsPrintable(e) || path.Ext(e) != ".txt" && path.Ext(e) != ".in":
+		c.AddError("what.program.environment", "is %q; want uv.lock, pyproject.toml, a file such as requirements.txt "+
+			"within the project's folder, %s, or the program's lock file %s.lock", check.ClipText(e), Inline, check.ClipText(name))
 	}
 	c.checkSelection("what.program.extras", p.Extras, p.Environment)
 	c.checkSelection("what.program.groups", p.Groups, p.Environment)
@@ -114,11 +116,11 @@ var pythonName = regexp.MustCompile(`^[A-Za-z0-9]([\w.-]{0,98}[A-Za-z0-9])?$`)
 func (c *checker) checkSelection(field string, selection Patterns, environment string) {
 	names := selection.List()
 	if len(names) > 0 && environment != "uv.lock" && environment != "pyproject.toml" {
-		c.addError(field, "is given with the environment %q; want uv.lock or pyproject.toml there", clipText(environment))
+		c.AddError(field, "is given with the environment %q; want uv.lock or pyproject.toml there", check.ClipText(environment))
 	}
 	if len(names) > maxPatterns {
-		c.addError(field, "has %d names; want at most %d", len(names), maxPatterns)
+		c.AddError(field, "has %d names; want at most %d", len(names), maxPatterns)
 	} else if i := slices.IndexFunc(names, func(name string) bool { return !pythonName.MatchString(name) }); i >= 0 {
-		c.addError(field, "has %q; want names from pyproject.toml, as in [cpu, train]", clipText(names[i]))
+		c.AddError(field, "has %q; want names from pyproject.toml, as in [cpu, train]", check.ClipText(names[i]))
 	}
 }

@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 func TestRankingJob(t *testing.T) {
 	s := parse(t, minimal, "what.task=rank", "what.ranker.user=none", "what.ranker.match=false")
-	if r := s.What.Ranker; r.User != "none" || r.Match || r.Past != 100 || r.Tower != job.TowerMean || s.What.Model != (job.Model{}) || s.What.Optimizer.LR != 2e-3 {
+	if r := s.What.Ranker; r.User != "none" || r.Match || r.Past != 100 || r.Tower != recspec.TowerMean || s.What.Model != (recspec.Model{}) || s.What.Optimizer.LR != 2e-3 {
 		t.Errorf("job %+v: want the given values, the ranker's defaults, and no model of embeddings", s.What)
 	}
 	text, err := job.Canonical(s)

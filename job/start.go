@@ -1,6 +1,9 @@
 package job
 
-import "github.com/ringleader-dev/ringleader"
+import (
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/job/internal/check"
+)
 
 // Start names the checkpoint whose weights are the first parameters of a job. The job is a new one:
 // it begins at step 0, with moments of 0 and a schedule of its own.
@@ -33,7 +36,7 @@ func (c *checker) checkStart(w *What) {
 	}
 	c.checkPlace("what.start.from", w.Start.From, "s3://bucket/run")
 	if _, err := ringleader.ParseDigest(w.Start.State); err != nil && w.Start.State != "" {
-		c.addError("what.start.state", "is %q; want the 16 hex digits of a state digest, or nothing",
-			clipText(w.Start.State))
+		c.AddError("what.start.state", "is %q; want the 16 hex digits of a state digest, or nothing",
+			check.ClipText(w.Start.State))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // StoreID is the part of how.store that the coordinators replace with the id of the job.
@@ -25,12 +26,12 @@ func (s *Spec) NameStore(key, id string) (err error) {
 		name, known := names[part]
 		switch {
 		case !known:
-			refuse("contains %s; allowed: {name}, {key}, {id}", clipText(part))
+			refuse("contains %s; allowed: {name}, {key}, {id}", check.ClipText(part))
 		case name == "":
 			refuse("contains %s, and the job has no %s", part, strings.Trim(part, "{}"))
 		case name == part:
 		case name == "." || name == ".." || strings.ContainsAny(name, `/\%?#{}`):
-			refuse(`contains %s, which is %q; want a name without / \ %% ? # { }`, part, clipText(name))
+			refuse(`contains %s, which is %q; want a name without / \ %% ? # { }`, part, check.ClipText(name))
 		}
 		return name
 	})
@@ -45,11 +46,11 @@ func (s *Spec) NameStore(key, id string) (err error) {
 func CheckStores(base string) error {
 	c := &checker{}
 	c.checkPlace("stores", base, "s3://bucket/jobs")
-	if len(c.errs) > 0 {
-		return c.errs[0]
+	if errs := c.listErrors(); len(errs) > 0 {
+		return errs[0]
 	}
 	if !place.IsAbsolute(base) {
-		return &FieldError{"stores", fmt.Sprintf("is %q; want a full path, or a URL as in s3://bucket/jobs", clipText(base))}
+		return &FieldError{"stores", fmt.Sprintf("is %q; want a full path, or a URL as in s3://bucket/jobs", check.ClipText(base))}
 	}
 	return nil
 }

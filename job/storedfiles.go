@@ -1,6 +1,10 @@
 package job
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
+)
 
 // StoredFiles names the copy of a program's files that its submission has stored. It travels
 // beside the job: it decides neither a digest nor whether a submission is a repeat.
@@ -36,7 +40,7 @@ func NewWorkingFolders(opened string, paths []string) WorkingFolders {
 	var kept []string
 	room := MaxRelativePaths
 	for _, path := range paths {
-		if len(path) < room && isPrintable(path) && !strings.Contains(path, "|") {
+		if len(path) < room && check.IsPrintable(path) && !strings.Contains(path, "|") {
 			kept = append(kept, path)
 			room -= len(path) + 1
 		}
@@ -60,4 +64,6 @@ func (f WorkingFolders) ResumeIn(folder string) WorkingFolders {
 	return f
 }
 
-func isFolderName(name string) bool { return name != "" && len(name) <= 4096 && isPrintable(name) }
+func isFolderName(name string) bool {
+	return name != "" && len(name) <= 4096 && check.IsPrintable(name)
+}

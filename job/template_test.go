@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 func TestTemplateParses(t *testing.T) {
@@ -15,7 +16,7 @@ func TestTemplateParses(t *testing.T) {
 	if s != want {
 		t.Errorf("the template says more than its defaults:\n got  %+v\nwant %+v", s, want)
 	}
-	for _, objective := range job.Objectives() {
+	for _, objective := range recspec.Objectives() {
 		parse(t, string(job.Template()), "what.loss.objective="+objective)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // Validation says when the training waits for a program's evaluate, so that it may depend on the
@@ -43,7 +45,7 @@ func (p *Period) parse(text string) error {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 {
-		return fmt.Errorf("period %q: want a number of steps, or epoch", clipText(text))
+		return fmt.Errorf("period %q: want a number of steps, or epoch", check.ClipText(text))
 	}
 	*p = Period(n)
 	return nil
@@ -86,27 +88,27 @@ func (c *checker) checkValidation(s *Spec) {
 	switch every := w.Validation.Every; {
 	case every == 0:
 	case !w.HasProgram():
-		c.addError("what.validate.every", "is given without what.program; want how.evaluate.every")
+		c.AddError("what.validate.every", "is given without what.program; want how.evaluate.every")
 	case every == EachEpoch && w.Program.Stream:
-		c.addError("what.validate.every", "is epoch with what.program.stream, whose epochs have no known length; want a number of steps")
+		c.AddError("what.validate.every", "is epoch with what.program.stream, whose epochs have no known length; want a number of steps")
 	case every != EachEpoch:
-		c.checkInt("what.validate.every", int64(every), 0, maxSteps)
+		c.CheckInt("what.validate.every", int64(every), 0, maxSteps)
 	}
 	if w.Validates() && w.Mixed == "allow" {
-		c.addError("what.validate.every", "is given with what.mixed: allow; want one of them, because all workers must get the same numbers")
+		c.AddError("what.validate.every", "is given with what.mixed: allow; want one of them, because all workers must get the same numbers")
 	}
 	if !w.Stops() {
 		return
 	}
 	switch stop := w.Stop; {
 	case !w.Validates():
-		c.addError("what.stop", "is given without what.validate.every; want both")
+		c.AddError("what.stop", "is given without what.validate.every; want both")
 	case (stop.Min == "") == (stop.Max == ""):
-		c.addError("what.stop", "has min %q and max %q; want one of them", clipText(stop.Min), clipText(stop.Max))
-	case len(stop.Min+stop.Max) > 256 || !isPrintable(stop.Min+stop.Max):
-		c.addError("what.stop", "names %q; want the name of a number that evaluate returns", clipText(stop.Min+stop.Max))
+		c.AddError("what.stop", "has min %q and max %q; want one of them", check.ClipText(stop.Min), check.ClipText(stop.Max))
+	case len(stop.Min+stop.Max) > 256 || !check.IsPrintable(stop.Min+stop.Max):
+		c.AddError("what.stop", "names %q; want the name of a number that evaluate returns", check.ClipText(stop.Min+stop.Max))
 	case s.Metric() != Best{stop.Min, stop.Max}:
-		c.addError("how.checkpoint.best", "differs from what.stop; want the same number, or no value")
+		c.AddError("how.checkpoint.best", "differs from what.stop; want the same number, or no value")
 	}
-	c.checkInt("what.stop.patience", w.Stop.Patience, 1, maxSteps)
+	c.CheckInt("what.stop.patience", w.Stop.Patience, 1, maxSteps)
 }

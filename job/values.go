@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // Values are names with values of any type, for a program. The text is a JSON object with sorted
@@ -100,7 +102,7 @@ func valueOfNode(n *yaml.Node) (any, error) {
 				return nil, err
 			}
 			if _, ok := tree[name.Value]; ok {
-				return nil, fmt.Errorf("has %q twice", clipText(name.Value))
+				return nil, fmt.Errorf("has %q twice", check.ClipText(name.Value))
 			}
 			value, err := valueOfNode(n.Content[i+1])
 			if err != nil {
@@ -127,7 +129,7 @@ func valueOfNode(n *yaml.Node) (any, error) {
 // checkText refuses text that JSON cannot hold.
 func checkText(s string) error {
 	if !utf8.ValidString(s) {
-		return fmt.Errorf("has %q; want text in UTF-8", clipText(s))
+		return fmt.Errorf("has %q; want text in UTF-8", check.ClipText(s))
 	}
 	return nil
 }
@@ -152,7 +154,7 @@ func valueOfScalar(n *yaml.Node) (any, error) {
 	case "!!float":
 		x, err := strconv.ParseFloat(digits, 64)
 		if err != nil || x-x != 0 {
-			return nil, fmt.Errorf("has the number %s; want a finite one", clipText(n.Value))
+			return nil, fmt.Errorf("has the number %s; want a finite one", check.ClipText(n.Value))
 		}
 		text := strconv.FormatFloat(x, 'g', -1, 64)
 		if !strings.ContainsAny(text, ".e") {

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringleader-dev/ringleader/job/internal/check"
 )
 
 // Variables are public environment variables. The text has the entries NAME=VALUE in the order of
@@ -30,7 +32,7 @@ func variablesOf(values map[string]string) (Variables, error) {
 			return "", CheckVariableName(name)
 		}
 		if strings.Contains(values[name], "\x00") || checkText(values[name]) != nil {
-			return "", fmt.Errorf("has a NUL or no UTF-8 in the value of %q; want text", clipText(name))
+			return "", fmt.Errorf("has a NUL or no UTF-8 in the value of %q; want text", check.ClipText(name))
 		}
 		entries = append(entries, name+"="+values[name])
 	}
@@ -87,9 +89,9 @@ func (v *Variables) mergeNode(n *yaml.Node) (err error) {
 		case name.Kind != yaml.ScalarNode:
 			return errors.New("has a name that is no text; " + want)
 		case value.Kind != yaml.ScalarNode || value.Tag == "!!null":
-			return fmt.Errorf("has %s for %q; %s", describeNode(value), clipText(name.Value), want)
+			return fmt.Errorf("has %s for %q; %s", describeNode(value), check.ClipText(name.Value), want)
 		case given[name.Value]:
-			return fmt.Errorf("has %q twice", clipText(name.Value))
+			return fmt.Errorf("has %q twice", check.ClipText(name.Value))
 		}
 		values[name.Value], given[name.Value] = value.Value, true
 	}
@@ -118,9 +120,9 @@ var reservedVariables = []string{
 func CheckVariableName(name string) error {
 	switch before, _, hasValue := strings.Cut(name, "="); {
 	case hasValue:
-		return fmt.Errorf("has the name %q with a value; want the name alone", clipText(before))
+		return fmt.Errorf("has the name %q with a value; want the name alone", check.ClipText(before))
 	case !variableName.MatchString(name):
-		return fmt.Errorf("has the name %q; want 1 to 100 letters, digits and underscores without a digit first, as in HF_TOKEN", clipText(name))
+		return fmt.Errorf("has the name %q; want 1 to 100 letters, digits and underscores without a digit first, as in HF_TOKEN", check.ClipText(name))
 	case slices.Contains(reservedVariables, name), strings.HasPrefix(name, "RINGLEADER_"):
 		return fmt.Errorf("has the name %s, which is reserved for the worker's own variables; want another name", name)
 	}
@@ -132,30 +134,30 @@ func (c *checker) checkVariables(s *Spec) {
 	env := s.What.Program.Env
 	public, secrets := env.Map(), s.How.Secrets.List()
 	if len(public) > maxVariables || len(env) > maxVariableBytes {
-		c.addError("what.program.env", "has %d variables of %d bytes; want at most %d of %d", len(public), len(env), maxVariables, maxVariableBytes)
+		c.AddError("what.program.env", "has %d variables of %d bytes; want at most %d of %d", len(public), len(env), maxVariables, maxVariableBytes)
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(public)) {
 		if err := CheckVariableName(name); err != nil {
-			c.addError("what.program.env", "%v", err)
+			c.AddError("what.program.env", "%v", err)
 		} else if slices.Contains(secrets, name) {
-			c.addError("what.program.env", "has %s, which is in how.secrets too; want it in one of them", name)
+			c.AddError("what.program.env", "has %s, which is in how.secrets too; want it in one of them", name)
 		} else if credentialName.MatchString(name) {
-			c.addError("what.program.env", "has %s, and everyone who sees the job sees its value; want the name in how.secrets", name)
+			c.AddError("what.program.env", "has %s, and everyone who sees the job sees its value; want the name in how.secrets", name)
 		}
 	}
 	if len(secrets) > maxSecrets {
-		c.addError("how.secrets", "has %d names; want at most %d", len(secrets), maxSecrets)
+		c.AddError("how.secrets", "has %d names; want at most %d", len(secrets), maxSecrets)
 		return
 	}
 	if len(secrets) > 0 && !s.What.HasProgram() {
-		c.addError("how.secrets", "is given without what.program; want no value: only programs get secrets")
+		c.AddError("how.secrets", "is given without what.program; want no value: only programs get secrets")
 	}
 	for i, name := range secrets {
 		if err := CheckVariableName(name); err != nil {
-			c.addError("how.secrets", "%v", err)
+			c.AddError("how.secrets", "%v", err)
 		} else if slices.Contains(secrets[:i], name) {
-			c.addError("how.secrets", "has %s twice", name)
+			c.AddError("how.secrets", "has %s twice", name)
 		}
 	}
 }

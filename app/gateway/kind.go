@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // jobKind has the words in which pages differ between recommenders, rankers and programs.
@@ -39,7 +40,7 @@ func readKind(j api.Job) jobKind {
 		best := cmp.Or(known.How.Checkpoint.Best, known.What.Stop)
 		kind.Score, kind.Lowest = cmp.Or(best.Min, best.Max, kind.Score), best.Min != ""
 		kind.metricCurve = curves.NameEvaluated(cmp.Or(best.Min, best.Max))
-	case known.What.Task == job.TaskRank:
+	case known.What.Task == recspec.TaskRank:
 		kind.Examples = "Users"
 	default:
 		kind = jobKind{Examples: "Users", Score: "Recall@10", scoreCurve: "recall@10", metricCurve: "recall@10"}

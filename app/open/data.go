@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -160,7 +161,7 @@ func (o Opener) pinDataSet(ctx context.Context, spec *job.Spec) (training.Traina
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("what.data_digest %s: the data set at %s has %s", d, spec.What.Data, meta.Digest))
 	}
 	spec.What.DataDigest = meta.Digest
-	if every := spec.How.Evaluate.Every; every > 0 && meta.Holdout == 0 && !meta.HasLeaveOneOut() && spec.What.Task != job.TaskRank {
+	if every := spec.How.Evaluate.Every; every > 0 && meta.Holdout == 0 && !meta.HasLeaveOneOut() && spec.What.Task != recspec.TaskRank {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("how.evaluate.every %d: the data set was imported with --holdout 0 and has no users to evaluate; want 0", every))
 	}
 	m, err := model.NewTrainable(spec.What, meta)

@@ -18,7 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 	"github.com/ringleader-dev/ringleader/recommender/serving"
@@ -144,7 +144,7 @@ func loadEmbeddingModel(ctx context.Context, opener open.Opener, checkpointURL s
 	if err == nil {
 		err = opener.CheckModel(c)
 	}
-	if err == nil && c.Job.What.Task == job.TaskRank {
+	if err == nil && c.Job.What.Task == recspec.TaskRank {
 		err = exitcode.With(exitcode.Input, errors.New("it has a ranking model; want a model of embeddings"))
 	}
 	if err != nil {

@@ -17,20 +17,20 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // exportConfig is config.json of an export, which python/ringleader/pinnerformer reads.
 type exportConfig struct {
-	Version   int       `json:"version"`
-	State     string    `json:"state_digest"`
-	AsOfMS    int64     `json:"as_of_ms"`
-	Model     job.Model `json:"model"`
-	Precision string    `json:"precision"`
-	Actions   []string  `json:"actions"`
-	Positive  []bool    `json:"positive"`
-	Surfaces  []string  `json:"surfaces"`
-	Durations bool      `json:"durations"`
+	Version   int           `json:"version"`
+	State     string        `json:"state_digest"`
+	AsOfMS    int64         `json:"as_of_ms"`
+	Model     recspec.Model `json:"model"`
+	Precision string        `json:"precision"`
+	Actions   []string      `json:"actions"`
+	Positive  []bool        `json:"positive"`
+	Surfaces  []string      `json:"surfaces"`
+	Durations bool          `json:"durations"`
 	// HeldoutUsers are the first users of the histories.
 	HeldoutUsers int     `json:"heldout_users"`
 	RetiredItems []int32 `json:"retired_items,omitempty"`
@@ -42,7 +42,7 @@ func ExportPinnerFormer(ctx context.Context, opener open.Opener, c *open.Checkpo
 	switch w := &c.Job.What; {
 	case w.HasProgram():
 		return exitcode.With(exitcode.Usage, errors.New("--data: the job has what.program; want a job of PinnerFormer, or no --data"))
-	case w.Task == job.TaskRank:
+	case w.Task == recspec.TaskRank:
 		return exitcode.With(exitcode.Usage, errors.New("--data: the job has what.task rank, for which there is no PyTorch module; want --out"))
 	}
 	return runs.FillDirectory(dir, func(filled string) (err error) {

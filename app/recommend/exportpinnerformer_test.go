@@ -8,12 +8,12 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 func TestRankerHasNoPyTorchModule(t *testing.T) {
 	var ranker open.Checkpoint
-	ranker.Job.What.Task = job.TaskRank
+	ranker.Job.What.Task = recspec.TaskRank
 	dir := filepath.Join(t.TempDir(), "export")
 	err := ExportPinnerFormer(t.Context(), open.Opener{}, &ranker, "data", "end", dir, io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "the job has what.task rank") {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
@@ -152,7 +152,7 @@ func (s *modelSource) readNewest(ctx context.Context) (_ *open.Checkpoint, err e
 	if err := s.opener.CheckModel(c); err != nil {
 		return nil, err
 	}
-	if isRanker := c.Job.What.Task == job.TaskRank; isRanker && !s.ranker {
+	if isRanker := c.Job.What.Task == recspec.TaskRank; isRanker && !s.ranker {
 		return nil, exitcode.With(exitcode.Input, errors.New("the checkpoint has a ranking model, which cannot find items; want it as --ranker"))
 	} else if !isRanker && s.ranker {
 		return nil, exitcode.With(exitcode.Input, errors.New("the checkpoint has a model of users and items; want a ranking model (what.task: rank)"))

@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -78,7 +79,7 @@ func OnData(ctx context.Context, what job.What, data *dataset.Dataset) (training
 }
 
 func (d *dataSet) openSource(ctx context.Context) (training.Source, error) {
-	if d.what.Task == job.TaskRank {
+	if d.what.Task == recspec.TaskRank {
 		return openRanking(ctx, d)
 	}
 	return openSequences(d)

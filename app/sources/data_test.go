@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -29,8 +30,8 @@ func TestOpeningEndsWithItsContext(t *testing.T) {
 	defer data.Close()
 	spec, err := job.Default("tiny")
 	noError(t, err)
-	spec.What.Task, spec.What.Model = job.TaskRank, job.Model{}
-	spec.What.Ranker = job.Ranker{User: "none", Past: 10, Tower: job.TowerTransformer, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
+	spec.What.Task, spec.What.Model = recspec.TaskRank, recspec.Model{}
+	spec.What.Ranker = recspec.Ranker{User: "none", Past: 10, Tower: recspec.TowerTransformer, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := OnData(ctx, spec.What, data); !errors.Is(err, context.Canceled) {

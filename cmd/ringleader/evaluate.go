@@ -12,7 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
@@ -74,7 +74,7 @@ first have a label, such as a click, beside popularity.`,
 				err = fmt.Errorf("--checkpoint %s: %w", checkpoint, err)
 				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
-			if c.Job.What.Task == job.TaskRank {
+			if c.Job.What.Task == recspec.TaskRank {
 				return evaluateRanker(cmd, c, o, jsonFile, htmlFile)
 			}
 			_, stop := showStages(cmd)

@@ -18,6 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 func jobInit() *cobra.Command {
@@ -79,7 +80,7 @@ The paths in the job file are relative to the working directory, so save it ther
 			if data != "" && len(args) > 0 {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--data %s: want no PROGRAM; a program reads its own data", data))
 			}
-			if task != "" && task != job.TaskRank {
+			if task != "" && task != recspec.TaskRank {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--task %q: allowed: rank, or nothing for embeddings", task))
 			}
 			if task != "" && data == "" {
@@ -119,7 +120,7 @@ The paths in the job file are relative to the working directory, so save it ther
 				if err != nil {
 					return err
 				}
-				if task == job.TaskRank {
+				if task == recspec.TaskRank {
 					text, err = formatRankerJob(data, device, meta.Ranking)
 					err = exitcode.With(exitcode.Input, err)
 				} else {

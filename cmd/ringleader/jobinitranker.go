@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 //go:embed jobinitranker.yaml
@@ -72,13 +73,13 @@ func (o *rankerOutline) sizeStep(r *dataset.Ranking) {
 // and takes the vectors that were added last. Otherwise it chooses the mean as the tower, which is
 // cheaper, and the import's own vectors.
 func (o *rankerOutline) chooseNetwork(r *dataset.Ranking) {
-	o.User, o.Tower = job.NoUserVector, job.TowerMean
+	o.User, o.Tower = recspec.NoUserVector, recspec.TowerMean
 	for _, v := range r.Users {
 		switch {
 		case v.Absent:
 		case v.Items != nil:
-			o.User, o.Tower = v.Name, job.TowerTransformer
-		case o.User == job.NoUserVector:
+			o.User, o.Tower = v.Name, recspec.TowerTransformer
+		case o.User == recspec.NoUserVector:
 			o.User = v.Name
 		}
 	}

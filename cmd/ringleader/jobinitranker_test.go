@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // describeRequests describes a data set in which half of the requests train.
@@ -60,10 +61,10 @@ func TestInitChoosesARankersNetwork(t *testing.T) {
 		vectors     []dataset.UserVector
 		user, tower string
 	}{
-		{nil, job.NoUserVector, job.TowerMean},
-		{[]dataset.UserVector{sage, absent}, "pinnersage", job.TowerMean},
-		{[]dataset.UserVector{first, sage}, "first", job.TowerTransformer},
-		{[]dataset.UserVector{sage, first, last, absent}, "a: #b", job.TowerTransformer},
+		{nil, recspec.NoUserVector, recspec.TowerMean},
+		{[]dataset.UserVector{sage, absent}, "pinnersage", recspec.TowerMean},
+		{[]dataset.UserVector{first, sage}, "first", recspec.TowerTransformer},
+		{[]dataset.UserVector{sage, first, last, absent}, "a: #b", recspec.TowerTransformer},
 	} {
 		r := initRanker(t, describeRequests(5000, 6, c.vectors...)).What.Ranker
 		if r.User != c.user || r.Tower != c.tower || r.MaskHours != 0 {

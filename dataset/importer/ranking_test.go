@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // pageRows are the impressions of most tests. A ranker trains from day 3 to before day 8.
@@ -205,7 +206,7 @@ func TestShardsDivideTheRequests(t *testing.T) {
 		}
 	}
 	for _, shards := range []int{1, 7} {
-		sampler, err := dataset.NewRequestSampler(d, job.What{Shards: shards, UsersPerShard: 1000, Ranker: job.Ranker{User: "none", Past: 5}})
+		sampler, err := dataset.NewRequestSampler(d, job.What{Shards: shards, UsersPerShard: 1000, Ranker: recspec.Ranker{User: "none", Past: 5}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -286,7 +287,7 @@ func TestActionsWithOnlyADateAreHiddenOnTheirDay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sampler, err := dataset.NewRequestSampler(d, job.What{Shards: 1, Ranker: job.Ranker{User: "none", Past: 1000}})
+	sampler, err := dataset.NewRequestSampler(d, job.What{Shards: 1, Ranker: recspec.Ranker{User: "none", Past: 1000}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // importFirstDays imports the days before day 8. All impressions from day 3 on train.
@@ -274,7 +275,7 @@ func TestOnlyChangedUsersAreEmbedded(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = s.mustAddPages(t, nil, importer.AddOptions{})
-	if _, err := dataset.NewRequestSampler(s.Dataset, job.What{Ranker: job.Ranker{User: "model"}}); err == nil || !strings.Contains(err.Error(), "add-vectors") {
+	if _, err := dataset.NewRequestSampler(s.Dataset, job.What{Ranker: recspec.Ranker{User: "model"}}); err == nil || !strings.Contains(err.Error(), "add-vectors") {
 		t.Errorf("a ranker trains on vectors that nothing has computed: %v", err)
 	}
 	histories := 0

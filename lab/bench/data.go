@@ -19,6 +19,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // ImportOptions are the flags of ringleader bench import.
@@ -153,7 +154,7 @@ func openShare(ctx context.Context, source dataset.Source, cache string, workers
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	spec, err := job.Default(job.DefaultPreset)
+	spec, err := job.Default(recspec.DefaultPreset)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
@@ -53,7 +53,7 @@ func (w *workload) timeOperators(ctx context.Context, r *StepReport) error {
 		return fmt.Errorf("replay matrix products: %w", err)
 	}
 	r.MatMul, r.MatMulCPU, r.MatMulGFLOPs = products.wall, products.cpu, products.flops/products.wall/1e9
-	if w.what.Task == job.TaskRank { // countFlops does not know its layers
+	if w.what.Task == recspec.TaskRank { // countFlops does not know its layers
 		r.GFLOPs = products.flops / r.StepMedian / 1e9
 	}
 	return nil

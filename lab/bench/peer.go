@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/timed"
@@ -33,7 +34,7 @@ func peerWhat() (job.What, error) {
 	w := spec.What
 	w.Model.Layers, w.Model.Width, w.Model.Heads, w.Model.FFN, w.Model.Dim = 4, 256, 8, 1024, 256
 	w.Model.Window, w.Model.Dropout, w.Model.Temperature, w.Model.Init = peerTokens, 0, .07, "normal"
-	w.Negatives = job.Negatives{Random: peerNegatives}
+	w.Negatives = recspec.Negatives{Random: peerNegatives}
 	w.Optimizer = job.Optimizer{Name: "adam", LR: 1e-3, Beta1: .9, Beta2: .999, Eps: 1e-8, Schedule: "constant"}
 	return w, err
 }

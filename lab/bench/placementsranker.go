@@ -18,6 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -65,7 +66,7 @@ func (o *PlacementOptions) measureBaseline(
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, temp.Remove()) }()
-	spec.What.Ranker.Tower = job.TowerNone
+	spec.What.Ranker.Tower = recspec.TowerNone
 	if err := o.writeUntrainedRanker(ctx, temp.Path, spec); err != nil {
 		return nil, err
 	}
@@ -185,7 +186,7 @@ func (o *PlacementOptions) countRows(ctx context.Context, what job.What, rows []
 }
 
 // makeBlankRequest returns a request whose values are all 0. Counts depend only on its sizes.
-func makeBlankRequest(meta dataset.Meta, ranker job.Ranker, actions, candidates int) *dataset.RequestBatch {
+func makeBlankRequest(meta dataset.Meta, ranker recspec.Ranker, actions, candidates int) *dataset.RequestBatch {
 	actions = min(actions, ranker.Past)
 	numbers, categories := meta.Ranking.Features.CountFeatures()
 	user, _, _ := meta.Ranking.FindUser(ranker.User)

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 const drawInPython = `
@@ -57,7 +58,7 @@ func TestPythonDraws(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec.What.Negatives = job.Negatives{InBatch: 10, Random: 10}
+	spec.What.Negatives = recspec.Negatives{InBatch: 10, Random: 10}
 	ds, closeData, err := testOpener.OpenData(t.Context(), data)
 	if err != nil {
 		t.Fatal(err)

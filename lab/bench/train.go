@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 	"github.com/ringleader-dev/ringleader/worker/device/timed"
@@ -21,7 +22,7 @@ type TrainOptions struct {
 	Data   string // URL of a data set
 	Preset string
 	Set    []string // fields of the job, as in --set
-	Task   string   // job.TaskRank for a ranker, which has no preset; otherwise empty
+	Task   string   // recspec.TaskRank for a ranker, which has no preset; otherwise empty
 }
 
 // MeasureTraining times the first steps of a job on a data set.
@@ -85,7 +86,7 @@ func (o *Common) openTraining(
 	if err != nil {
 		return nil, err
 	}
-	if what.Task == job.TaskRank {
+	if what.Task == recspec.TaskRank {
 		w.sizeOf, err = sizeRankerSteps(ctx, ds, what)
 	} else {
 		w.sizeOf, err = sizeSequenceSteps(ctx, ds, what)

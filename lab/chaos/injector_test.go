@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // testRun is a run of three workers without processes.
@@ -91,7 +92,7 @@ func TestInjectAtStep(t *testing.T) {
 func TestNoTarget(t *testing.T) {
 	var verified, ranking job.Spec
 	verified.How.Verify.Every = 1
-	ranking.How.Verify.Every, ranking.What.Task = 1, job.TaskRank
+	ranking.How.Verify.Every, ranking.What.Task = 1, recspec.TaskRank
 	for _, c := range []struct {
 		fault   string
 		members int

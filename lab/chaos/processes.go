@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/lab/inject"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -106,9 +107,9 @@ func (i *injector) injectProcessFault(ctx context.Context, c *local.Cluster, tar
 		if f.kind == falseGradient && i.plan.Job.How.Verify.Every != 1 {
 			return fmt.Errorf("how.verify.every is not 1, so no other member computes the gradient: %w", errNoTarget)
 		}
-		if f.kind == falseGradient && i.plan.Job.What.Task == job.TaskRank {
+		if f.kind == falseGradient && i.plan.Job.What.Task == recspec.TaskRank {
 			return fmt.Errorf("what.task is %s, and the fault changes only gradients of models that find items: %w",
-				job.TaskRank, errNoTarget)
+				recspec.TaskRank, errNoTarget)
 		}
 		if slices.Contains(towerFlips, f.kind) && !inject.CanFlipGathered(&i.plan.Job) {
 			return fmt.Errorf("the job is no program with what.program.sparse and a joint loss on CPUs: %w", errNoTarget)

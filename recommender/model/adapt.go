@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // Rows says how the reader of a checkpoint finds the row of an action type, a surface or an
@@ -127,7 +128,7 @@ func compareInputs(w job.What, was, now *dataset.Inputs) (notes []string, err er
 		return nil, errors.New("it has other item vectors than those on which the model was trained; " + advice)
 	case was.Durations != now.Durations && !drop.Duration:
 		return nil, errors.New("only one of it and the model's training data has durations; want the same option --duration")
-	case (len(was.Surfaces) == 0) != (len(now.Surfaces) == 0) && !drop.Surface && w.Task != job.TaskRank:
+	case (len(was.Surfaces) == 0) != (len(now.Surfaces) == 0) && !drop.Surface && w.Task != recspec.TaskRank:
 		return nil, errors.New("only one of it and the model's training data has surfaces; want the same option --surface")
 	case !known:
 		notes = append(notes, "the item vectors cannot be compared with those on which the model was trained, "+

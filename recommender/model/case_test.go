@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -16,12 +17,12 @@ import (
 func tinyWhat() job.What {
 	return job.What{
 		Seed: 7, Precision: "float32",
-		Model: job.Model{
+		Model: recspec.Model{
 			Layers: 2, Width: 8, Heads: 2, FFN: 16, Dim: 6, Window: 6, ActionDim: 3, SurfaceDim: 2, ItemHidden: 7,
 			Temperature: .2, Init: "normal",
 		},
-		Loss:      job.Loss{Objective: objectiveExact, Weights: weightsPositions, NewestWeight: newestOne, HorizonDays: 28, LogQ: logQOn},
-		Negatives: job.Negatives{InBatch: 5, Random: 7},
+		Loss:      recspec.Loss{Objective: objectiveExact, Weights: weightsPositions, NewestWeight: newestOne, HorizonDays: 28, LogQ: logQOn},
+		Negatives: recspec.Negatives{InBatch: 5, Random: 7},
 		Optimizer: job.Optimizer{Name: "adamw", LR: 1e-2, Beta1: .9, Beta2: .98, Eps: 1e-8, WeightDecay: .01, Schedule: "cosine", Warmup: .05, Clip: 1},
 	}
 }
@@ -273,10 +274,10 @@ func randomBatch(rng *rand.Rand, m *Model, lengths ...int) *dataset.Batch {
 func random(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 99)) }
 
 // lossCases returns all objectives with the fields that change them.
-func lossCases() []job.Loss {
-	var all []job.Loss
+func lossCases() []recspec.Loss {
+	var all []recspec.Loss
 	for _, logQ := range []string{logQOn, logQOff, logQCorrected} {
-		base := job.Loss{Weights: weightsPositions, NewestWeight: newestOne, HorizonDays: 28, LogQ: logQ}
+		base := recspec.Loss{Weights: weightsPositions, NewestWeight: newestOne, HorizonDays: 28, LogQ: logQ}
 		for _, weights := range []string{weightsPositions, weightsPairs, weightsTokens} {
 			for _, newest := range []string{newestOne, newestEqual} {
 				l := base

@@ -11,7 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -222,7 +222,7 @@ func TestExactIsTheSampledLossOnAverage(t *testing.T) {
 	b := randomBatch(random(4), s.m, 5, 1, 6)
 	exact, want := s.gradient(t, b)
 
-	w.Loss = job.Loss{Objective: objectiveDense, Weights: weightsPositions, NewestWeight: newestOne, Positions: 1, HorizonDays: w.Loss.HorizonDays, LogQ: w.Loss.LogQ}
+	w.Loss = recspec.Loss{Objective: objectiveDense, Weights: weightsPositions, NewestWeight: newestOne, Positions: 1, HorizonDays: w.Loss.HorizonDays, LogQ: w.Loss.LogQ}
 	sampled := newSetup(t, w, tinyMeta())
 	const steps = 1500
 	var sum, squares float64

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -27,16 +28,16 @@ type golden struct {
 		Shape []int  `json:"shape"`
 	} `json:"tensors"` // of a flat vector, in order
 	Cases []struct {
-		Name  string   `json:"name"`
-		Loss  job.Loss `json:"loss"`
-		Value float64  `json:"value"` // sum over users
-		Users int      `json:"users"`
+		Name  string       `json:"name"`
+		Loss  recspec.Loss `json:"loss"`
+		Value float64      `json:"value"` // sum over users
+		Users int          `json:"users"`
 	} `json:"cases"`
 	Training struct {
-		Loss   job.Loss  `json:"loss"`
-		Steps  int64     `json:"steps"`
-		Values []float64 `json:"values"` // mean over users, before each update
-		Norms  []float64 `json:"norms"`  // before clipping
+		Loss   recspec.Loss `json:"loss"`
+		Steps  int64        `json:"steps"`
+		Values []float64    `json:"values"` // mean over users, before each update
+		Norms  []float64    `json:"norms"`  // before clipping
 	} `json:"training"`
 	data map[string][]float32
 }
@@ -76,7 +77,7 @@ func readGolden(t *testing.T) *golden {
 }
 
 // open returns the model for a loss, with the golden parameters.
-func (g *golden) open(t *testing.T, l job.Loss) *setup {
+func (g *golden) open(t *testing.T, l recspec.Loss) *setup {
 	t.Helper()
 	w := g.What
 	w.Loss = l

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -79,18 +80,18 @@ func TestGradient(t *testing.T) {
 			m.Surfaces, m.Durations = nil, false
 		},
 		"no times": func(w *job.What, _ *dataset.Meta) {
-			w.Model.Drop = job.Drop{Absolute: true, Relative: true, Gap: true, Position: true}
+			w.Model.Drop = recspec.Drop{Absolute: true, Relative: true, Gap: true, Position: true}
 		},
 		"items only": func(w *job.What, _ *dataset.Meta) {
-			w.Model.Drop = job.Drop{Action: true, Surface: true, Duration: true, Absolute: true, Relative: true, Gap: true}
+			w.Model.Drop = recspec.Drop{Action: true, Surface: true, Duration: true, Absolute: true, Relative: true, Gap: true}
 		},
-		"no items": func(w *job.What, _ *dataset.Meta) { w.Model.Drop = job.Drop{Item: true} },
+		"no items": func(w *job.What, _ *dataset.Meta) { w.Model.Drop = recspec.Drop{Item: true} },
 		"item ids": func(w *job.What, _ *dataset.Meta) { w.Model.ItemIDs, w.Model.Dropout = true, .25 },
 		"item ids only": func(w *job.What, _ *dataset.Meta) {
 			w.Model.ItemIDs = true
-			w.Model.Drop = job.Drop{Action: true, Surface: true, Duration: true, Absolute: true, Relative: true, Gap: true}
+			w.Model.Drop = recspec.Drop{Action: true, Surface: true, Duration: true, Absolute: true, Relative: true, Gap: true}
 		},
-		"item ids, no items": func(w *job.What, _ *dataset.Meta) { w.Model.ItemIDs, w.Model.Drop = true, job.Drop{Item: true} },
+		"item ids, no items": func(w *job.What, _ *dataset.Meta) { w.Model.ItemIDs, w.Model.Drop = true, recspec.Drop{Item: true} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, meta := tinyWhat(), tinyMeta()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // Values of a job's fields.
@@ -79,7 +80,7 @@ func New(w job.What, meta dataset.Meta) (*Model, error) {
 	return m, nil
 }
 
-func sizesOf(m *job.Model) sizes {
+func sizesOf(m *recspec.Model) sizes {
 	return sizes{
 		layers: m.Layers, width: m.Width, heads: m.Heads, ffn: m.FFN, dim: m.Dim, window: m.Window, itemHidden: m.ItemHidden,
 		actionDim: m.ActionDim, surfaceDim: m.SurfaceDim,

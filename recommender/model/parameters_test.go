@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // preset returns the job of a preset.
@@ -135,7 +136,7 @@ func TestNewSuitsAnyData(t *testing.T) {
 
 func TestNewWantsAFeature(t *testing.T) {
 	w, meta := tinyWhat(), tinyMeta()
-	w.Model.Drop = job.Drop{Item: true, Action: true, Absolute: true, Relative: true, Gap: true}
+	w.Model.Drop = recspec.Drop{Item: true, Action: true, Absolute: true, Relative: true, Gap: true}
 	meta.Surfaces, meta.Durations = nil, false
 	if _, err := New(w, meta); err == nil || !strings.Contains(err.Error(), "what.model.drop_features switches off every feature") {
 		t.Errorf("got %v", err)
@@ -143,7 +144,7 @@ func TestNewWantsAFeature(t *testing.T) {
 }
 
 func TestPresetsBuild(t *testing.T) {
-	for _, name := range job.Presets() {
+	for _, name := range recspec.Presets() {
 		meta := tinyMeta()
 		meta.VectorDim, meta.Items = 24, 8192
 		m, err := New(preset(t, name), meta)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -35,15 +35,15 @@ func TestRankerGradientWithFeatures(t *testing.T) {
 		tower               string
 		cross               int
 	}{
-		"narrow":          {2, 3, job.TowerMean, 1},
-		"only numbers":    {9, 0, job.TowerNone, 0},
-		"only categories": {0, 4, job.TowerTransAct, 0},
-		"wide":            {27, 17, job.TowerNone, 0},
+		"narrow":          {2, 3, recspec.TowerMean, 1},
+		"only numbers":    {9, 0, recspec.TowerNone, 0},
+		"only categories": {0, 4, recspec.TowerTransAct, 0},
+		"wide":            {27, 17, recspec.TowerNone, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := tinyRankingWhat()
 			w.Ranker.Tower, w.Ranker.Cross, w.Ranker.Layers = c.tower, c.cross, 1
-			w.Ranker.User = job.NoUserVector
+			w.Ranker.User = recspec.NoUserVector
 			newRankerWithFeatures(t, w, newEncoding(c.numbers, c.categories)).checkAgainstReference(t)
 		})
 	}

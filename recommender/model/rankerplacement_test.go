@@ -7,13 +7,13 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
 
-var allTowers = []string{job.TowerNone, job.TowerMean, job.TowerTransformer, job.TowerTransAct}
+var allTowers = []string{recspec.TowerNone, recspec.TowerMean, recspec.TowerTransformer, recspec.TowerTransAct}
 
 // newScoringSetup returns a ranker without dropout, so that the reference computes its scores.
 func newScoringSetup(t *testing.T, tower string, e *dataset.Encoding) *rankerSetup {
@@ -29,7 +29,7 @@ func (s *rankerSetup) checkScores(t *testing.T, run *RankerRunner, b *dataset.Re
 	var want []float64
 	for q := range b.Request {
 		var tower []float64
-		if s.m.what.Tower == job.TowerMean || s.m.what.Tower == job.TowerTransformer {
+		if s.m.what.Tower == recspec.TowerMean || s.m.what.Tower == recspec.TowerTransformer {
 			tower = r.tower(b, q)
 		}
 		for i := b.Offset[q]; i < b.Offset[q+1]; i++ {
@@ -60,7 +60,7 @@ func TestRankerPlacements(t *testing.T) {
 	encodings := []*dataset.Encoding{newEncoding(2, 3), nil, newEncoding(27, 17), newEncoding(3, 0)}
 	for i, tower := range allTowers {
 		s := newScoringSetup(t, tower, encodings[i])
-		s.m.prunesLastBlock = tower == job.TowerTransformer
+		s.m.prunesLastBlock = tower == recspec.TowerTransformer
 		for _, p := range Placements {
 			t.Run(tower+"/"+string(p), func(t *testing.T) { s.checkPlacement(t, host, p) })
 		}
@@ -105,7 +105,7 @@ func (s *rankerSetup) checkPlacement(t *testing.T, host device.Device, p Placeme
 
 // TestRankerScoresInParts: TransAct's scores do not depend on where its parts end.
 func TestRankerScoresInParts(t *testing.T) {
-	s := newScoringSetup(t, job.TowerTransAct, nil)
+	s := newScoringSetup(t, recspec.TowerTransAct, nil)
 	params := s.upload(t, "ranker params", s.params)
 	b := randomRequests(random(5), s.m, 4, 0, 12, 1)
 	counts := map[int]bool{}
@@ -141,7 +141,7 @@ func TestRankerScoresWithLittleMemory(t *testing.T) {
 		}
 		s.checkScores(t, s.run, b, logits)
 		limit := training * 2 / 3
-		if tower == job.TowerTransAct {
+		if tower == recspec.TowerTransAct {
 			limit = training / 4
 		}
 		if scoring := s.run.arena.used; scoring > limit {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // rankerReference is the ranker and its loss in float64, written from the definitions, impression
@@ -58,7 +58,7 @@ func (r *rankerReference) tower(b *dataset.RequestBatch, q int) []float64 {
 	for _, t := range r.past(b, q) {
 		x = append(x, r.linear("tower.tokens", t))
 	}
-	if r.m.what.Tower == job.TowerMean {
+	if r.m.what.Tower == recspec.TowerMean {
 		mean := make([]float64, h)
 		for _, t := range x {
 			for i, v := range gelu(t) {
@@ -161,7 +161,7 @@ func (r *rankerReference) logits(b *dataset.RequestBatch, q, i int, tower []floa
 		u, v := r.linear("user", r.userVector(b, q)), r.linear("item", scaled(r.items.space.Row(int(b.Item[i]))))
 		x = slices.Concat(x, u, v, times(u, v))
 	}
-	if r.m.what.Tower == job.TowerTransAct {
+	if r.m.what.Tower == recspec.TowerTransAct {
 		x = append(x, r.transAct(b, q, i)...)
 	} else if tower != nil {
 		x = slices.Concat(x, tower, times(tower, r.linear("tower.item", candidate)))
@@ -180,7 +180,7 @@ func (r *rankerReference) loss(b *dataset.RequestBatch) (loss float64) {
 	r.step, r.shard = b.Step, b.Shard
 	for q := range b.Request {
 		var tower []float64
-		if r.m.what.Tower == job.TowerMean || r.m.what.Tower == job.TowerTransformer {
+		if r.m.what.Tower == recspec.TowerMean || r.m.what.Tower == recspec.TowerTransformer {
 			tower = r.tower(b, q)
 		}
 		for i := b.Offset[q]; i < b.Offset[q+1]; i++ {

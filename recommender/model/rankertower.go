@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ringleader-dev/ringleader/internal/ieee"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
@@ -43,7 +43,7 @@ func agePeriods() []float64 {
 
 // encodeTokens computes the input of the tower: a.joined for the transformer, and otherwise a.x.
 func (p *rankPass) encodeTokens() {
-	if p.m.what.Tower == job.TowerNone {
+	if p.m.what.Tower == recspec.TowerNone {
 		return
 	}
 	n, a, in, c := &p.m.net.tower, &p.act.tower, &p.in.dev, p.m.tokenColumns()
@@ -52,16 +52,16 @@ func (p *rankPass) encodeTokens() {
 		p.on.EncodeTime(a.tokens.Columns(c.age, c.end), in.pastAge, p.constants, n.age.vec(p.params), logTimeScale)
 	}
 	switch p.m.what.Tower {
-	case job.TowerMean:
+	case recspec.TowerMean:
 		p.linearGELU(a.x, a.slope, a.tokens, n.tokens, dropNothing) // [T, H]
-	case job.TowerTransformer:
+	case recspec.TowerTransformer:
 		// x = [tokens(t); request(user vector)]
 		p.linear(a.x, a.tokens, n.tokens)                   // [T, H]
 		p.linear(a.requests, p.in.userVectors(), n.request) // [Q, H]
 		device.Zero(p.on, a.joined.Data)                    // [T+Q, H]
 		p.on.ScatterAdd(a.joined, a.x, in.pastRow)
 		p.on.ScatterAdd(a.joined, a.requests, in.requestRow)
-	case job.TowerTransAct:
+	case recspec.TowerTransAct:
 		p.linear(a.x.RowRange(0, past), a.tokens, n.tokens)                               // [T, H]
 		p.on.Gather(a.x.RowRange(past, past+1), n.none.mat(p.params), in.row.Slice(0, 1)) // [1, H]
 	}
@@ -70,7 +70,7 @@ func (p *rankPass) encodeTokens() {
 // runTower computes a.tower.out for all requests.
 func (p *rankPass) runTower(ctx context.Context) error {
 	n, a := &p.m.net.tower, &p.act.tower
-	if p.m.what.Tower == job.TowerMean {
+	if p.m.what.Tower == recspec.TowerMean {
 		device.Zero(p.on, a.summary.Data)
 		p.on.ScatterAdd(a.summary, a.x, p.in.dev.pastRequest)       // [Q, H]
 		p.on.Multiply(a.summary, a.summary, a.shares, device.Mat{}) // [Q, H]
@@ -91,7 +91,7 @@ func (p *rankPass) runTower(ctx context.Context) error {
 func (p *rankPass) runTowerBackward(ctx context.Context) error {
 	n, a := &p.m.net.tower, &p.act.tower
 	p.linearBackward(a.dsummary, a.dout, a.summary, n.read) // [Q, H]
-	if p.m.what.Tower == job.TowerMean {
+	if p.m.what.Tower == recspec.TowerMean {
 		p.on.Multiply(a.dsummary, a.dsummary, a.shares, device.Mat{})
 		p.on.Gather(a.x, a.dsummary, p.in.dev.pastRequest) // [T, H]
 		p.on.Multiply(a.x, a.x, a.slope, device.Mat{})
@@ -124,7 +124,7 @@ func (p *rankPass) transformer(see attention) *transformer {
 
 // attentionOf adapts the tower's attention, see, to block i.
 func (p *rankPass) attentionOf(i int, see attention) attention {
-	if p.m.what.Tower == job.TowerTransformer && i == p.m.what.Layers-1 {
+	if p.m.what.Tower == recspec.TowerTransformer && i == p.m.what.Layers-1 {
 		see.segments.Mutual = false
 	}
 	return see

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // numbered returns a random batch in which item j is positive j, so that targets tell their
@@ -39,15 +39,15 @@ func eligible(b *dataset.Batch, u int, m int32, next bool, horizon int64) []int3
 // and a user's weights add up to 1.
 func TestSampledTargets(t *testing.T) {
 	for _, c := range []struct {
-		loss         job.Loss
+		loss         recspec.Loss
 		newest, next bool
 		labels       int
 	}{
-		{job.Loss{Objective: objectiveNext, NewestWeight: newestOne}, true, true, 1},
-		{job.Loss{Objective: objectiveSASRec, NewestWeight: newestOne}, false, true, 1},
-		{job.Loss{Objective: objectiveSASRec, NewestWeight: newestEqual}, false, true, 1},
-		{job.Loss{Objective: objectiveAllAction, NewestWeight: newestOne}, true, false, 32},
-		{job.Loss{Objective: objectiveDense, NewestWeight: newestOne, Positions: 2}, false, false, 1},
+		{recspec.Loss{Objective: objectiveNext, NewestWeight: newestOne}, true, true, 1},
+		{recspec.Loss{Objective: objectiveSASRec, NewestWeight: newestOne}, false, true, 1},
+		{recspec.Loss{Objective: objectiveSASRec, NewestWeight: newestEqual}, false, true, 1},
+		{recspec.Loss{Objective: objectiveAllAction, NewestWeight: newestOne}, true, false, 32},
+		{recspec.Loss{Objective: objectiveDense, NewestWeight: newestOne, Positions: 2}, false, false, 1},
 	} {
 		w := tinyWhat()
 		w.Loss.Objective, w.Loss.NewestWeight, w.Loss.Positions = c.loss.Objective, c.loss.NewestWeight, c.loss.Positions

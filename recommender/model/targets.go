@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/counter"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // targets are the items that each token of a batch predicts. Buffers are reused.
@@ -61,7 +61,7 @@ func (t *targets) findBands(b *dataset.Batch, horizon int64) {
 //
 // With newest_weight equal, the newest token has half of the weight and the other tokens the other
 // half. If only one side has targets, it has the whole weight.
-func (t *targets) weighUser(from, to int32, loss *job.Loss, window int) bool {
+func (t *targets) weighUser(from, to int32, loss *recspec.Loss, window int) bool {
 	newest := max(from, to-1)
 	older, last := t.countTargets(from, newest), t.countTargets(newest, to)
 	all, total := targetCount{older.tokens + last.tokens, older.pairs + last.pairs}, 1.

@@ -5,12 +5,13 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // NewTrainable builds the model that a valid job asks for.
 func NewTrainable(w job.What, meta dataset.Meta) (training.Trainable, error) {
-	if w.Task == job.TaskRank {
+	if w.Task == recspec.TaskRank {
 		return NewRanker(w, meta)
 	}
 	return New(w, meta)

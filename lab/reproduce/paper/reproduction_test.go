@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 var everything = Columns{Surface: true, Duration: true}
@@ -52,11 +53,11 @@ func TestNames(t *testing.T) {
 // that the table varies, and has the same budget.
 func TestArms(t *testing.T) {
 	about := map[string]func(w *job.What){
-		"objectives": func(w *job.What) { w.Loss = job.Loss{} },
-		"negatives":  func(w *job.What) { w.Negatives, w.Loss.LogQ = job.Negatives{}, "" },
-		"features":   func(w *job.What) { w.Model.Drop, w.Model.Init = job.Drop{}, "" },
-		"staleness":  func(w *job.What) { w.Loss = job.Loss{} },
-		"capacity":   func(w *job.What) { w.Model = job.Model{} },
+		"objectives": func(w *job.What) { w.Loss = recspec.Loss{} },
+		"negatives":  func(w *job.What) { w.Negatives, w.Loss.LogQ = recspec.Negatives{}, "" },
+		"features":   func(w *job.What) { w.Model.Drop, w.Model.Init = recspec.Drop{}, "" },
+		"staleness":  func(w *job.What) { w.Loss = recspec.Loss{} },
+		"capacity":   func(w *job.What) { w.Model = recspec.Model{} },
 	}
 	for _, set := range [][]string{nil, {"what.loss.objective=all_action", "what.negatives.in_batch=7", "what.negatives.random=4"},
 		{"what.loss.newest_weight=equal", "what.loss.weights=pairs", "what.loss.horizon_days=3", "what.model.layers=1", "what.model.window=3", "what.model.init=normal"}} {

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
@@ -48,8 +49,8 @@ func scoreUntrained(t *testing.T, d *dataset.Dataset, p *Impressions) *Scores {
 	spec, err := job.Default("tiny")
 	noError(t, err)
 	what := spec.What
-	what.Task, what.Model = job.TaskRank, job.Model{}
-	what.Ranker = job.Ranker{User: "pinnersage", Past: 10, Match: true, Tower: job.TowerMean, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
+	what.Task, what.Model = recspec.TaskRank, recspec.Model{}
+	what.Ranker = recspec.Ranker{User: "pinnersage", Past: 10, Match: true, Tower: recspec.TowerMean, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
 	m, err := model.NewRanker(what, d.Meta())
 	noError(t, err)
 	flat := make([]float32, m.Size())

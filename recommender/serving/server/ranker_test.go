@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 )
@@ -20,8 +21,8 @@ func newUntrainedRanker(t *testing.T, d *dataset.Dataset) *Model {
 	spec, err := job.Default("tiny")
 	noError(t, err)
 	w := spec.What
-	w.Task, w.Model = job.TaskRank, job.Model{}
-	w.Ranker = job.Ranker{User: "pinnersage", Past: 10, Match: true, Tower: job.TowerTransformer, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
+	w.Task, w.Model = recspec.TaskRank, recspec.Model{}
+	w.Ranker = recspec.Ranker{User: "pinnersage", Past: 10, Match: true, Tower: recspec.TowerTransformer, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
 	m, err := model.NewRanker(w, d.Meta())
 	noError(t, err)
 	return initialModel(t, m, w)

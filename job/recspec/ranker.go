@@ -1,4 +1,8 @@
-package job
+package recspec
+
+import (
+	"github.com/ringleader-dev/ringleader/job/internal/check"
+)
 
 // TaskRank is the value of what.task for the real-time ranking model. The other value is empty: the
 // model of users' and items' embeddings, PinnerFormer.
@@ -33,38 +37,31 @@ type Ranker struct {
 	Dropout   float64 `yaml:"dropout" json:"dropout"` // [0, 1)
 }
 
-// setRankerDefaults gives a ranking job its defaults, before the values of the job file.
-func (w *What) setRankerDefaults() {
-	w.Task, w.Ranker = TaskRank, Ranker{
+// DefaultRanker returns the ranker of a job file that changes nothing.
+func DefaultRanker() Ranker {
+	return Ranker{
 		User: "pinnersage", Past: 100, Match: true, Tower: TowerMean, Width: 32, Heads: 2, Layers: 2,
 		MaskHours: 24, Cross: 2, Hidden: 128, Dropout: .1,
 	}
-	w.Model, w.Loss, w.Negatives = Model{}, Loss{}, Negatives{}
-	w.UsersPerShard, w.Optimizer.LR, w.Optimizer.Beta2 = 4, 2e-3, .999
 }
 
-// checkRanker checks a ranking job. Fields of the other model would have no effect.
-func (c *checker) checkRanker(w *What) {
-	if w.Model != (Model{}) || w.Loss != (Loss{}) || w.Negatives != (Negatives{}) {
-		c.addError("what.task", "is %q, with values in what.model, what.loss or what.negatives; want none there, "+
-			"because they describe the other model", w.Task)
+// Check reports the problems of what.ranker.
+func (r *Ranker) Check(c *check.Checker) {
+	if r.User == "" || len(r.User) > 100 || !check.IsPrintable(r.User) {
+		c.AddError("what.ranker.user", "is %q; want the name of a user vector of the data set, or none",
+			check.ClipText(r.User))
 	}
-	r := &w.Ranker
-	if r.User == "" || len(r.User) > 100 || !isPrintable(r.User) {
-		c.addError("what.ranker.user", "is %q; want the name of a user vector of the data set, or none",
-			clipText(r.User))
-	}
-	c.checkInt("what.ranker.past", int64(r.Past), 1, 1<<13)
-	c.checkChoice("what.ranker.tower", r.Tower, TowerNone, TowerMean, TowerTransformer, TowerTransAct)
-	c.checkInt("what.ranker.width", int64(r.Width), 1, 1<<13)
-	c.checkInt("what.ranker.heads", int64(r.Heads), 1, 1<<8)
-	c.checkInt("what.ranker.layers", int64(r.Layers), 1, 64)
-	c.checkNumber("what.ranker.mask_hours",
+	c.CheckInt("what.ranker.past", int64(r.Past), 1, 1<<13)
+	c.CheckChoice("what.ranker.tower", r.Tower, TowerNone, TowerMean, TowerTransformer, TowerTransAct)
+	c.CheckInt("what.ranker.width", int64(r.Width), 1, 1<<13)
+	c.CheckInt("what.ranker.heads", int64(r.Heads), 1, 1<<8)
+	c.CheckInt("what.ranker.layers", int64(r.Layers), 1, 64)
+	c.CheckNumber("what.ranker.mask_hours",
 		r.MaskHours, r.MaskHours >= 0 && r.MaskHours <= 24*365, "0 (no mask) to 8760")
-	c.checkInt("what.ranker.cross", int64(r.Cross), 0, 16)
-	c.checkInt("what.ranker.hidden", int64(r.Hidden), 2, 1<<13)
-	c.checkNumber("what.ranker.dropout", r.Dropout, r.Dropout >= 0 && r.Dropout < 1, "at least 0, less than 1")
+	c.CheckInt("what.ranker.cross", int64(r.Cross), 0, 16)
+	c.CheckInt("what.ranker.hidden", int64(r.Hidden), 2, 1<<13)
+	c.CheckNumber("what.ranker.dropout", r.Dropout, r.Dropout >= 0 && r.Dropout < 1, "at least 0, less than 1")
 	if r.Heads > 0 && r.Width > 0 && r.Width%r.Heads != 0 {
-		c.addError("what.ranker.heads", "is %d; want a divisor of what.ranker.width, which is %d", r.Heads, r.Width)
+		c.AddError("what.ranker.heads", "is %d; want a divisor of what.ranker.width, which is %d", r.Heads, r.Width)
 	}
 }
