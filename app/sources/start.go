@@ -2,7 +2,6 @@ package sources
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
@@ -13,23 +12,9 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/recsource"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
-
-// readInputs notes what the job reads of the data set, for its checkpoints.
-func (d *dataSet) readInputs(ctx context.Context) (err error) {
-	if d.read, err = d.data.Inputs(ctx, d.what); err == nil {
-		d.inputs, err = json.Marshal(d.read)
-	}
-	return blameMachine(err)
-}
-
-// Model implements training.Source.
-func (p *programOnData) Model() training.Model {
-	m := p.Source.Model()
-	m.Inputs = p.set.inputs
-	return m
-}
 
 // started is a source whose first parameters are the weights of the checkpoint in what.start.
 type started struct {
@@ -94,8 +79,8 @@ func loadStart(
 	if err := errors.Join(errWas, errNow); err != nil {
 		return nil, nil, err
 	}
-	if network, ok := source.(*sampled[dataset.Batch, model.Input]); ok {
-		now = network.read // only these know whether the catalogue has grown from the checkpoint's
+	if read, ok := recsource.SequenceInputs(source); ok {
+		now = read // only these know whether the catalogue has grown from the checkpoint's
 	}
 	if p, isProgram := source.(startedProgram); isProgram && w.HasOwnOptimizer() {
 		whole, err := checkpoints.WholeModel(ctx, store, dir, state)

@@ -6,12 +6,12 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/app/sources"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/recsource"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 	"github.com/ringleader-dev/ringleader/worker/device/timed"
 )
@@ -82,7 +82,7 @@ func (o *Common) openTraining(
 	if w.model, err = model.NewTrainable(what, ds.Meta()); err != nil {
 		return nil, err
 	}
-	source, err := sources.OnData(ctx, what, ds)
+	source, err := recsource.OnData(ctx, what, ds)
 	if err != nil {
 		return nil, err
 	}

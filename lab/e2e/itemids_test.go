@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/app/sources"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/recommender/recsource"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 	"github.com/ringleader-dev/ringleader/worker/engine"
@@ -114,7 +114,7 @@ func TestItemIDsWithoutMemory(t *testing.T) {
 	spec, err := job.Default("tiny")
 	noError(t, err)
 	spec.What.Steps, spec.What.Model.ItemIDs = 1, true
-	source, err := sources.OnData(t.Context(), spec.What, data)
+	source, err := recsource.OnData(t.Context(), spec.What, data)
 	noError(t, err)
 	defer source.Close()
 	const want = "lower the number of items (what.model.item_ids learns 5000 x 64 parameters for them)"

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/app/open"
-	"github.com/ringleader-dev/ringleader/app/sources"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/recommender/recsource"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 	"github.com/ringleader-dev/ringleader/worker/training"
@@ -103,7 +103,7 @@ func computeGradient(ctx context.Context, opener open.Opener, what job.What, on 
 		return g, err
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
-	source, err := sources.OnData(ctx, what, data)
+	source, err := recsource.OnData(ctx, what, data)
 	if err != nil {
 		return g, err
 	}

@@ -1,4 +1,4 @@
-package sources
+package recsource
 
 import (
 	"context"
@@ -11,20 +11,26 @@ import (
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // Evaluate implements training.Source. It scores parameters on a sample of the users.
-func (d *dataSet) Evaluate(ctx context.Context, params []checkpoints.Tensor) (training.Evaluation, error) {
+func (d *DataSet) Evaluate(ctx context.Context, params []checkpoints.Tensor) (training.Evaluation, error) {
 	if d.what.Task == recspec.TaskRank {
 		return d.measureAUC(ctx, params)
 	}
 	return d.measureRecall(ctx, evaluation.Options{Params: params, Device: d.device})
 }
 
+// MeasureTowers is Evaluate for towers that a program computes.
+func (d *DataSet) MeasureTowers(ctx context.Context, open func(context.Context) (model.Towers, error)) (training.Evaluation, error) {
+	return d.measureRecall(ctx, evaluation.Options{OpenTowers: open})
+}
+
 // measureRecall returns Recall@10 of the model that o names. Baselines do not change during
 // training and are left out. One thread computes, because the others train.
-func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (e training.Evaluation, err error) {
+func (d *DataSet) measureRecall(ctx context.Context, o evaluation.Options) (e training.Evaluation, err error) {
 	if o.Data, err = d.data.OpenSample(ctx); err != nil {
 		return e, err
 	}
@@ -53,7 +59,7 @@ func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (e tr
 }
 
 // measureAUC returns the AUC of each label of a ranker. Their mean is the score.
-func (d *dataSet) measureAUC(ctx context.Context, params []checkpoints.Tensor) (e training.Evaluation, err error) {
+func (d *DataSet) measureAUC(ctx context.Context, params []checkpoints.Tensor) (e training.Evaluation, err error) {
 	sample, err := d.data.OpenRequestSample(ctx)
 	if err != nil {
 		return e, err

@@ -1,4 +1,4 @@
-package sources
+package recsource
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
-// dataSet is a data set that a source reads.
-type dataSet struct {
+// DataSet is a data set that a source reads.
+type DataSet struct {
 	data   *dataset.Dataset
 	what   job.What
 	store  checkpoints.Store // that data reads from; nil if the caller closes data
@@ -25,16 +25,22 @@ type dataSet struct {
 	note   func(string)      // may be nil
 }
 
+// Data returns the content, which is open until Close.
+func (d *DataSet) Data() *dataset.Dataset { return d.data }
+
+// Inputs returns what the job reads of the data set, for training.Model.
+func (d *DataSet) Inputs() json.RawMessage { return d.inputs }
+
 // Close implements training.Source.
-func (d *dataSet) Close() {
+func (d *DataSet) Close() {
 	if d.store != nil {
 		_ = d.data.Close() // it was only read
 		d.store.Close()
 	}
 }
 
-// openDataSet opens the job's data set.
-func (o *Opener) openDataSet(ctx context.Context, what job.What, host training.Host) (*dataSet, error) {
+// OpenDataSet opens the job's data set.
+func (o Opener) OpenDataSet(ctx context.Context, what job.What, host training.Host) (*DataSet, error) {
 	store, err := host.OpenStore(ctx, what.Data)
 	if err != nil {
 		return nil, fmt.Errorf("open data %s: %w", what.Data, err)
@@ -44,7 +50,7 @@ func (o *Opener) openDataSet(ctx context.Context, what job.What, host training.H
 		store.Close()
 		return nil, blameMachine(fmt.Errorf("open data %s: %w", what.Data, err))
 	}
-	set := &dataSet{data: data, what: what, store: store, device: o.Device, note: host.Note}
+	set := &DataSet{data: data, what: what, store: store, device: o.Device, note: host.Note}
 	if err := set.readInputs(ctx); err != nil {
 		set.Close()
 		return nil, fmt.Errorf("open data %s: %w", what.Data, err)
@@ -52,9 +58,17 @@ func (o *Opener) openDataSet(ctx context.Context, what job.What, host training.H
 	return set, nil
 }
 
+// readInputs notes what the job reads of the data set, for its checkpoints.
+func (d *DataSet) readInputs(ctx context.Context) (err error) {
+	if d.read, err = d.data.Inputs(ctx, d.what); err == nil {
+		d.inputs, err = json.Marshal(d.read)
+	}
+	return blameMachine(err)
+}
+
 // openData opens the job's data set, and the source on it.
-func (o *Opener) openData(ctx context.Context, what job.What, host training.Host) (training.Source, error) {
-	set, err := o.openDataSet(ctx, what, host)
+func (o Opener) openData(ctx context.Context, what job.What, host training.Host) (training.Source, error) {
+	set, err := o.OpenDataSet(ctx, what, host)
 	if err != nil {
 		return nil, err
 	}
@@ -69,16 +83,15 @@ func (o *Opener) openData(ctx context.Context, what job.What, host training.Host
 		set.Close()
 		return nil, err
 	}
-	o.pruneCache()
 	return source, nil
 }
 
 // OnData opens the source of a job on an open data set. The caller closes data after the source.
 func OnData(ctx context.Context, what job.What, data *dataset.Dataset) (training.Source, error) {
-	return (&dataSet{data: data, what: what}).openSource(ctx)
+	return (&DataSet{data: data, what: what}).openSource(ctx)
 }
 
-func (d *dataSet) openSource(ctx context.Context) (training.Source, error) {
+func (d *DataSet) openSource(ctx context.Context) (training.Source, error) {
 	if d.what.Task == recspec.TaskRank {
 		return openRanking(ctx, d)
 	}

@@ -1,4 +1,4 @@
-package sources
+package recsource
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 // sampled is the source of a network that learns from batches of a data set. B is a batch, and I
 // the input that a runner derives from it.
 type sampled[B, I any] struct {
-	*dataSet
+	*DataSet
 	training.Trainable
 	sampler    sampler[B]
 	openRunner func(dev device.Device, lane device.Lane) (runner[B, I], error)

@@ -1,4 +1,4 @@
-package sources
+package recsource
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-package sources
+package recsource
 
 import (
 	"errors"
@@ -20,7 +20,7 @@ func (faultyDevice) BFloat16Fault() error { return errAttention }
 // does not blame the job.
 func TestBFloat16Fault(t *testing.T) {
 	o := Opener{Device: faultyDevice{}}
-	_, err := o.Open(t.Context(), job.Spec{What: job.What{Precision: "bfloat16"}}, training.Host{})
+	_, err := o.Open(t.Context(), job.What{Precision: "bfloat16"}, training.Host{})
 	if !errors.Is(err, errAttention) || errors.As(err, new(*training.JobError)) {
 		t.Errorf("got %v, want the fault of the device", err)
 	}

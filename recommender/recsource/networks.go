@@ -1,4 +1,4 @@
-package sources
+package recsource
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 )
 
 // openSequences opens the source of a job that learns from the users' sequences of actions.
-func openSequences(d *dataSet) (training.Source, error) {
+func openSequences(d *DataSet) (training.Source, error) {
 	sampler, err := dataset.NewSampler(d.data, d.what)
 	if err != nil {
 		return nil, &training.JobError{Err: fmt.Errorf("sample users: %w", err)}
@@ -25,7 +25,7 @@ func openSequences(d *dataSet) (training.Source, error) {
 	}
 	logQ := sampler.LogQ() // for all lanes
 	return &sampled[dataset.Batch, model.Input]{
-		dataSet: d, Trainable: m, sampler: &maskWatcher{Sampler: sampler, set: d},
+		DataSet: d, Trainable: m, sampler: &maskWatcher{Sampler: sampler, set: d},
 		examples: func(b *dataset.Batch) int { return len(b.User) },
 		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.Batch, model.Input], error) {
 			r, err := m.NewRunner(dev, lane, d.data.Vectors(), logQ)
@@ -42,7 +42,7 @@ func openSequences(d *dataSet) (training.Source, error) {
 // first shard, so only one worker does.
 type maskWatcher struct {
 	*dataset.Sampler
-	set  *dataSet
+	set  *DataSet
 	once sync.Once
 }
 
@@ -61,7 +61,7 @@ func (w *maskWatcher) OpenShards(ctx context.Context, shards ...ringleader.Shard
 }
 
 // openRanking opens the source of a job with what.task rank, which learns from ranking requests.
-func openRanking(ctx context.Context, d *dataSet) (training.Source, error) {
+func openRanking(ctx context.Context, d *DataSet) (training.Source, error) {
 	m, err := model.NewRanker(d.what, d.data.Meta())
 	if err != nil {
 		return nil, &training.JobError{Err: err}
@@ -75,10 +75,20 @@ func openRanking(ctx context.Context, d *dataSet) (training.Source, error) {
 		return nil, err
 	}
 	return &sampled[dataset.RequestBatch, model.RankerInput]{
-		dataSet: d, Trainable: m, sampler: sampler,
+		DataSet: d, Trainable: m, sampler: sampler,
 		examples: func(b *dataset.RequestBatch) int { return len(b.Request) },
 		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.RequestBatch, model.RankerInput], error) {
 			return m.NewRunner(dev, lane, catalogue)
 		},
 	}, nil
+}
+
+// SequenceInputs returns what a source of the model of embeddings reads of its data set, with the
+// parts that checkpoints do not keep. ok is false for any other source.
+func SequenceInputs(source training.Source) (_ *dataset.Inputs, ok bool) {
+	network, ok := source.(*sampled[dataset.Batch, model.Input])
+	if !ok {
+		return nil, false
+	}
+	return network.read, true
 }
