@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
@@ -73,11 +74,11 @@ func isDocumented(t *testing.T, line string) (found bool) {
 // TestJSONForms parses each form of --json in each command that has the flag.
 func TestJSONForms(t *testing.T) {
 	for _, c := range listCommands(newRoot()) {
-		if jsonOf(c) == nil {
+		if cli.JSONOf(c) == nil {
 			continue
 		}
 		forms := map[string]string{"--json": "-", "--json -": "-", "--json --help": "-", "--json=a.json": "a.json", "--json=false": ""}
-		if !jsonOf(c).isSwitch() {
+		if !cli.JSONOf(c).IsSwitch() {
 			forms["--json a.json"] = "a.json"
 		}
 		for form, want := range forms {
@@ -89,7 +90,7 @@ func TestJSONForms(t *testing.T) {
 			cmd, args, err := root.Find(joinJSONFile(root, append(words, strings.Fields(form)...)))
 			noError(t, err)
 			noError(t, cmd.ParseFlags(args))
-			if got := jsonOf(cmd).file; got != want || cmd.Flags().NArg() != len(words)-len(wordsOf(c)) {
+			if got := cli.JSONOf(cmd).File(); got != want || cmd.Flags().NArg() != len(words)-len(wordsOf(c)) {
 				t.Errorf("%s %s: file %q, arguments %q; want %q", c.CommandPath(), form, got, cmd.Flags().Args(), want)
 			}
 		}
@@ -111,7 +112,7 @@ func TestCommandsWithoutJSON(t *testing.T) {
 	}
 	for _, c := range listCommands(newRoot()) {
 		name := strings.Join(wordsOf(c), " ")
-		if listed := slices.Contains(want, name); c.Runnable() && !c.HasSubCommands() && listed == (jsonOf(c) != nil) {
+		if listed := slices.Contains(want, name); c.Runnable() && !c.HasSubCommands() && listed == (cli.JSONOf(c) != nil) {
 			t.Errorf("%s: has --json: %t, and is listed as without: %[2]t", name, listed)
 		}
 	}
@@ -203,10 +204,10 @@ func TestSwitchWritesFile(t *testing.T) {
 			if failure != nil {
 				return failure
 			}
-			return printList(cmd.OutOrStdout(), asJSON, []int{}, "N", nil)
+			return cli.PrintList(cmd.OutOrStdout(), asJSON, []int{}, "N", nil)
 		}}
 		cmd.Flags().BoolVar(&asJSON, "json", false, "")
-		prepareJSON(cmd)
+		cli.PrepareJSON(cmd)
 		cmd.SetArgs([]string{"--json=list.json"})
 		err := cmd.Execute()
 		if text, _ := os.ReadFile("list.json"); err != failure || string(text) != "[]\n" {
@@ -228,17 +229,17 @@ func TestEachRunMayBeAJob(t *testing.T) {
 				words = append(words, "--"+f.Name, map[bool]string{false: "run", true: "http://127.0.0.1"}[f.Name == "mlflow"])
 			}
 			isRun := slices.Contains([]string{"checkpoint", "resume", "start-from", "previous", "ranker"}, f.Name)
-			if isRun && f.Value.Type() != runValue {
-				t.Errorf("%s --%s: its value is %s; want %s", cmd.CommandPath(), f.Name, f.Value.Type(), runValue)
+			if isRun && f.Value.Type() != cli.RunValue {
+				t.Errorf("%s --%s: its value is %s; want %s", cmd.CommandPath(), f.Name, f.Value.Type(), cli.RunValue)
 			}
 		})
 		var lines [][]string
-		if strings.Contains(cmd.Use, runValue) {
+		if strings.Contains(cmd.Use, cli.RunValue) {
 			lines = append(lines, slices.Concat(words, []string{id}))
 		}
-		for _, f := range listRunFlags(cmd) {
+		for _, f := range cli.ListRunFlags(cmd) {
 			line := slices.Concat(words, []string{"--" + f.Name, id})
-			if strings.Contains(cmd.Use, " ") && cmd.Annotations[argumentFlag] != f.Name {
+			if strings.Contains(cmd.Use, " ") && cmd.Annotations[cli.ArgumentFlag] != f.Name {
 				line = append(line, "run")
 			}
 			lines = append(lines, line)
@@ -273,7 +274,7 @@ func TestFoldedTable(t *testing.T) {
 		1:  "run   aaaa\nloss  1\n\nrun   bbbb\nloss  2\n\nrun   cccc\nloss  3\n",
 	} {
 		var got strings.Builder
-		if noError(t, printFolded(&got, rows, width)); got.String() != want {
+		if noError(t, cli.PrintFolded(&got, rows, width)); got.String() != want {
 			t.Errorf("width %d:\n%s", width, got.String())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/lab/recovery"
 )
@@ -34,7 +35,7 @@ The report has the duration of each trial and of its parts.`,
 			if err := o.Check(); err != nil {
 				return exitcode.With(exitcode.Usage, err)
 			}
-			show := newDisplay(cmd.ErrOrStderr())
+			show := cli.NewDisplay(cmd.ErrOrStderr())
 			reports, err := recovery.Measure(cmd.Context(), opener, o, show)
 			show.Done()
 			if err != nil {
@@ -44,7 +45,7 @@ The report has the duration of each trial and of its parts.`,
 			if o.Fault != "all" {
 				result = reports[0]
 			}
-			return writeResult(cmd, jsonFile, result, func(w io.Writer) error { return recovery.Print(w, reports) })
+			return cli.WriteResult(cmd, jsonFile, result, func(w io.Writer) error { return recovery.Print(w, reports) })
 		},
 	}
 	f := cmd.Flags()
@@ -54,6 +55,6 @@ The report has the duration of each trial and of its parts.`,
 	f.IntVar(&o.Coordinators, "coordinators", 3, "N: coordinators: 1, 3 or 5")
 	f.Uint64Var(&o.Seed, "seed", 1, "N: seed that chooses moments and workers")
 	addSetFlag(cmd, &o.Set)
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	return cmd
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/lab/replay"
@@ -36,14 +37,14 @@ the data set has others.`,
 			o.Opener, o.Jobs, o.Log = opener, args, cmd.ErrOrStderr()
 			report, err := replay.Run(cmd.Context(), o)
 			if err != nil {
-				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
+				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if plotFile != "" {
 				if err = atomicfile.WriteFile(plotFile, report.SVG(), 0o666); err != nil {
 					err = fmt.Errorf("--plot: %w", err)
 				}
 			}
-			return errors.Join(err, printReport(cmd, jsonFile, report))
+			return errors.Join(err, cli.PrintReport(cmd, jsonFile, report))
 		},
 	}
 	f := cmd.Flags()
@@ -53,6 +54,6 @@ the data set has others.`,
 	f.Float64SliceVar(&o.Rates, "rates", []float64{job.StartRate}, "FRACTION,...: learning rates of daily loops, as fractions of the job's")
 	f.StringVar(&plotFile, "plot", "", "FILE: write a plot to this SVG file")
 	addSetFlag(cmd, &o.Set)
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	return cmd
 }

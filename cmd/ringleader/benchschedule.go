@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/lab/bench"
 )
 
@@ -32,5 +33,5 @@ heartbeat every 10 s.`,
 			return bench.RunCoordinator(cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	})
-	return reportCommand(cmd, &o, bench.MeasureSchedule)
+	return cli.ReportCommand(cmd, &o, bench.MeasureSchedule)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/lab/bench"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
@@ -26,7 +27,7 @@ from when a request is due, even if the clients are still waiting for earlier an
 	f.IntSliceVar(&o.Rates, "rate", []int{100, 0}, "N,...: requests a second; 0: each client sends a request after each answer")
 	f.IntVar(&o.Clients, "clients", 32, "N: largest number of requests at the same time")
 	f.DurationVar(&o.Time, "time", 10*time.Second, "DURATION: length of each load")
-	return reportCommand(cmd, &o, bench.MeasureServer)
+	return cli.ReportCommand(cmd, &o, bench.MeasureServer)
 }
 
 func benchPlacements() *cobra.Command {
@@ -47,15 +48,15 @@ no own features, so the server fills them in.`,
 		Example: "  ringleader bench placements --checkpoint run --data shop --device cuda:0 --actions 16,256\n" +
 			"  ringleader bench placements --ranker ranker --data shop --actions 100 --candidates 200",
 	}
-	addArgumentFlag(cmd, &o.Checkpoint, "["+runValue+"]", "checkpoint")
+	cli.AddArgumentFlag(cmd, &o.Checkpoint, "["+cli.RunValue+"]", "checkpoint")
 	f := cmd.Flags()
 	f.StringVar(&o.Data, "data", "", "URL: data set (required)")
-	f.StringVar(&o.Ranker, "ranker", "", runValue+": ranker whose placements are compared")
+	f.StringVar(&o.Ranker, "ranker", "", cli.RunValue+": ranker whose placements are compared")
 	f.BoolVar(&o.CountOnly, "count-only", false, "with --ranker: do not time the GPU, for example if it is emulated")
 	f.StringVar(&o.Device, "device", "cpu", "DEVICE: "+devices.DeviceNames)
 	f.IntSliceVar(&o.Actions, "actions", []int{16, 100}, "N,...: actions of the user in a request")
 	f.IntSliceVar(&o.Candidates, "candidates", []int{10, 1000}, "N,...: items that a request ranks")
 	f.IntVar(&o.Rate, "rate", 100, "N: requests a second")
 	f.DurationVar(&o.Time, "time", 10*time.Second, "DURATION: length of each measurement")
-	return reportCommand(cmd, &o, bench.MeasurePlacements)
+	return cli.ReportCommand(cmd, &o, bench.MeasurePlacements)
 }

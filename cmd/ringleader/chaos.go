@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -49,7 +50,7 @@ injects further faults:
 				})
 			}
 			report, err := chaos.Run(cmd.Context(), opener, o, cmd.ErrOrStderr())
-			err = writeOutcome(cmd.OutOrStdout(), jsonFile, report, &report.Error, err)
+			err = cli.WriteOutcome(cmd.OutOrStdout(), jsonFile, report, &report.Error, err)
 			if jsonFile != "-" {
 				err = errors.Join(err, report.Print(cmd.OutOrStdout()))
 			}
@@ -67,7 +68,7 @@ injects further faults:
 	f.StringVar(&o.RingTransport, "ring-transport", client.RingAuto, ringTransportUsage)
 	f.BoolVar(&plan, "plan", false, "print the clusters and faults as flags of \"ringleader local\", and run nothing")
 	f.StringVar(&o.Dir, "dir", "", "DIR: new or empty directory for the runs (default: a temporary one); only wrong runs stay")
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	f.Lookup("round").DefValue = "" // -1 stands for all rounds
 	return cmd
 }

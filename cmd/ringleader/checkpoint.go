@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/app/runs"
@@ -24,11 +26,14 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
-func newCheckpoint() *cobra.Command {
-	return newGroup("checkpoint", "List, check, export, import, keep and prune checkpoints", aboutRuns,
+// newCheckpoint returns the group, with the recommender's subcommands after the first one.
+func newCheckpoint(ofRecommender []*cobra.Command) *cobra.Command {
+	subcommands := slices.Concat([]*cobra.Command{checkpointList()}, ofRecommender, []*cobra.Command{
+		checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(), checkpointImport(), checkpointKeep(), checkpointPrune(),
+	})
+	return cli.NewGroup("checkpoint", "List, check, export, import, keep and prune checkpoints", cli.AboutRuns,
 		"  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint verify s3://bucket/run",
-		checkpointList(), checkpointChooseTerms(), checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(),
-		checkpointImport(), checkpointKeep(), checkpointPrune())
+		subcommands...)
 }
 
 func checkpointList() *cobra.Command {
@@ -52,7 +57,7 @@ RUN shows which runs have written each checkpoint, and METRIC marks the best one
 			}
 		}
 		const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tRUN\tMETRIC\tDIRECTORY"
-		return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.RunCheckpoint) string {
+		return cli.PrintList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.RunCheckpoint) string {
 			if c.Error != "" {
 				return fmt.Sprintf("%d\t-\t-\t-\t-\t-\t%s\t-\t%s (%s)", c.Step, formatRuns(c.Runs), c.Directory, c.Error)
 			}
@@ -60,7 +65,7 @@ RUN shows which runs have written each checkpoint, and METRIC marks the best one
 				float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), formatRuns(c.Runs), formatScore(c), c.Directory)
 		}, "JOB DIGEST", "FILES", "SIZE", "STATE DIGEST", "METRIC", "DIRECTORY")
 	})
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 // formatRuns lists the numbers of some runs. A nightly job may have added hundreds.
@@ -132,7 +137,7 @@ func checkpointShow() *cobra.Command {
 			return err
 		}
 		if asJSON {
-			return writeJSON(cmd.OutOrStdout(), "-", describeCheckpoint(c))
+			return cli.WriteJSON(cmd.OutOrStdout(), "-", describeCheckpoint(c))
 		}
 		return printCheckpoint(cmd.OutOrStdout(), c)
 	}))
@@ -147,7 +152,7 @@ func checkpointShow() *cobra.Command {
 		}
 		return showRun(cmd, args)
 	}
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 // showModelFile prints where an exported file comes from.
@@ -161,28 +166,28 @@ func showModelFile(w io.Writer, name string, size int64, asJSON bool) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	result := fields{"file": name, "step": from.Step, "state_digest": from.State, "job_digest": from.Job}
-	return printValue(w, asJSON, result, "file            %s\nstep            %d\nstate digest    %s\njob digest      %s\n",
+	result := cli.Fields{"file": name, "step": from.Step, "state_digest": from.State, "job_digest": from.Job}
+	return cli.PrintValue(w, asJSON, result, "file            %s\nstep            %d\nstate digest    %s\njob digest      %s\n",
 		printable.Escape(name), from.Step, printable.Escape(from.State), printable.Escape(from.Job))
 }
 
 // identifyCheckpoint returns the fields that the JSON of all commands has about a checkpoint.
-func identifyCheckpoint(c *open.Checkpoint) fields {
-	return fields{"checkpoint": c.URL, "step": c.Manifest.Step, "state_digest": c.Manifest.State.String(), "job_digest": c.Manifest.Job.String()}
+func identifyCheckpoint(c *open.Checkpoint) cli.Fields {
+	return cli.Fields{"checkpoint": c.URL, "step": c.Manifest.Step, "state_digest": c.Manifest.State.String(), "job_digest": c.Manifest.Job.String()}
 }
 
 // describeCheckpoint returns the JSON for the text of printCheckpoint.
-func describeCheckpoint(c *open.Checkpoint) fields {
-	files, tensors, parameters := []fields{}, []fields{}, 0
+func describeCheckpoint(c *open.Checkpoint) cli.Fields {
+	files, tensors, parameters := []cli.Fields{}, []cli.Fields{}, 0
 	for _, f := range c.Manifest.Files {
-		files = append(files, fields{"name": f.Name, "bytes": f.Size, "sha256": f.SHA256})
+		files = append(files, cli.Fields{"name": f.Name, "bytes": f.Size, "sha256": f.SHA256})
 	}
 	for _, p := range c.State.ModelTensors() {
-		tensors = append(tensors, fields{"name": p.Name, "shape": append([]int{}, p.Shape...), "dtype": p.Type})
+		tensors = append(tensors, cli.Fields{"name": p.Name, "shape": append([]int{}, p.Shape...), "dtype": p.Type})
 		parameters += len(p.Data) / p.Type.Size()
 	}
 	d, scalars := identifyCheckpoint(c), c.State.Scalars
-	maps.Copy(d, fields{
+	maps.Copy(d, cli.Fields{
 		"numerics_class": c.Manifest.Numerics, "users": scalars.Users, "tokens": scalars.Tokens,
 		"ledger": fmt.Sprintf("%016x", scalars.Ledger), "files": files, "tensors": tensors, "parameters": parameters,
 	})
@@ -255,11 +260,11 @@ func checkpointDigest() *cobra.Command {
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		c, err := run.opener.Stores.VerifyCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
 		if err == nil {
-			err = printValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s\n", c.Manifest.State)
+			err = cli.PrintValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s\n", c.Manifest.State)
 		}
 		return err
 	}))
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 func checkpointExport() *cobra.Command {
@@ -314,7 +319,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			}
 		}
 		if err == nil {
-			err = printValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
+			err = cli.PrintValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
 		}
 		return err
 	}))
@@ -324,8 +329,8 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 	f.StringVar(&data, "data", "", "URL: data set whose items and users are exported with a PinnerFormer")
 	f.StringVar(&asOf, "as-of", "end", "TIME: export the actions of --data up to this time, as for embed")
 	f.StringArrayVar(&set, "set", nil, "FIELD=VALUE: with --dir, change a field of the stored job, for example what.program.config.data=/new/place (repeatable)")
-	addProgramsFlag(cmd)
-	return addJSONSwitch(cmd, &asJSON)
+	cli.AddProgramsFlag(cmd, &opener)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 func checkpointImport() *cobra.Command {
@@ -354,8 +359,8 @@ The checkpoint is at step 0. A job that resumes from it trains all of its steps.
 			if err != nil {
 				return err
 			}
-			result := fields{"checkpoint": checkpointURL, "parameters": m.Size(), "job_digest": spec.What.Digest().String()}
-			return printValue(cmd.OutOrStdout(), asJSON, result, "%s: %d parameters at step 0 of job %s\n",
+			result := cli.Fields{"checkpoint": checkpointURL, "parameters": m.Size(), "job_digest": spec.What.Digest().String()}
+			return cli.PrintValue(cmd.OutOrStdout(), asJSON, result, "%s: %d parameters at step 0 of job %s\n",
 				checkpointURL, m.Size(), spec.What.Digest())
 		},
 	}
@@ -363,5 +368,5 @@ The checkpoint is at step 0. A job that resumes from it trains all of its steps.
 	f.StringVar(&jobFile, "job", "", "FILE: job file (required)")
 	f.StringVar(&out, "out", "", "URL: store to write to: a path, file:///PATH, s3://BUCKET/PREFIX (required)")
 	addSetFlag(cmd, &set)
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
@@ -45,7 +46,7 @@ to the store. --undo also removes the marks of jobs that the cluster does not ke
 	cmd.Flags().BoolVar(&f.undo, "undo", false, "remove the run's marks")
 	f.cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeRun(&f.cluster)
-	return addJSONSwitch(cmd, &f.asJSON)
+	return cli.AddJSONSwitch(cmd, &f.asJSON)
 }
 
 func (f *keepFlags) keepRun(ctx context.Context, name string, out io.Writer) error {
@@ -71,7 +72,7 @@ func (f *keepFlags) markRun(ctx context.Context, coordinators *connection, found
 		return err
 	}
 	defer run.Store.Close()
-	result := fields{"store": run.Store.URL(), "run": run.Number, "kept": true}
+	result := cli.Fields{"store": run.Store.URL(), "run": run.Number, "kept": true}
 	if !f.undo {
 		// A job's name stands for that job's last checkpoint. If a later job has continued the run,
 		// the run's newest checkpoint is a different one, and Keep would mark that instead.
@@ -82,7 +83,7 @@ func (f *keepFlags) markRun(ctx context.Context, coordinators *connection, found
 		if err != nil {
 			return open.WithStoreCode(fmt.Errorf("keep %s: %w", name, err))
 		}
-		return printValue(out, f.asJSON, result, "run %d of %s is kept, with %s\n",
+		return cli.PrintValue(out, f.asJSON, result, "run %d of %s is kept, with %s\n",
 			run.Number, run.Store.URL(), printable.Escape(strings.Join(mark.Checkpoints, ", ")))
 	}
 	keeper, err := removeMarks(ctx, coordinators, run)
@@ -90,11 +91,11 @@ func (f *keepFlags) markRun(ctx context.Context, coordinators *connection, found
 		return open.WithStoreCode(fmt.Errorf("remove the marks of %s: %w", name, err))
 	}
 	if keeper != "" {
-		return printValue(out, f.asJSON, result, "run %d of %s is still kept by its job; to end that, run `ringleader job keep %s --undo`\n",
+		return cli.PrintValue(out, f.asJSON, result, "run %d of %s is still kept by its job; to end that, run `ringleader job keep %s --undo`\n",
 			run.Number, run.Store.URL(), keeper)
 	}
 	result["kept"] = false
-	return printValue(out, f.asJSON, result, "run %d of %s is not kept\n", run.Number, run.Store.URL())
+	return cli.PrintValue(out, f.asJSON, result, "run %d of %s is not kept\n", run.Number, run.Store.URL())
 }
 
 // removeMarks deletes a run's marks from its store. A job's mark stays if the cluster says that the

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
@@ -55,7 +56,7 @@ need. That takes the token of the store's owner or of an administrator.`,
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "delete the checkpoints, instead of only listing them")
 	cmd.Flags().BoolVar(&f.withoutCluster, "without-cluster", false, "go on if the cluster does not answer, or does not know the store's job")
 	f.cluster.registerFlags(cmd)
-	return addJSONSwitch(cmd, &f.asJSON)
+	return cli.AddJSONSwitch(cmd, &f.asJSON)
 }
 
 func (f *pruneFlags) pruneStore(ctx context.Context, name string, out io.Writer) error {
@@ -197,7 +198,7 @@ func (f *pruneFlags) printPruning(out io.Writer, plan *runstore.Pruning) error {
 			bytes += c.Bytes
 		}
 	}
-	err := printList(out, f.asJSON, list, "RUN\tSTEP\tSIZE\tDIRECTORY\tRESULT", func(c runstore.OldCheckpoint) string {
+	err := cli.PrintList(out, f.asJSON, list, "RUN\tSTEP\tSIZE\tDIRECTORY\tRESULT", func(c runstore.OldCheckpoint) string {
 		result := "to delete"
 		if c.Deleted {
 			result = "deleted"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -35,7 +36,7 @@ does not count as a member. Administrators also get a warning for each job that 
 restore has forgotten, with the command that continues it.`,
 		Example: "  ringleader coordinator list",
 	}
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		list, err := api.ListCoordinators(ctx, cl)
 		if err != nil {
@@ -45,7 +46,7 @@ restore has forgotten, with the command that continues it.`,
 		if expires {
 			head += "\tKEEP-ENDED"
 		}
-		err = printList(out, asJSON, list, head, func(c api.Coordinator) string {
+		err = cli.PrintList(out, asJSON, list, head, func(c api.Coordinator) string {
 			row := fmt.Sprintf("%s\t%s\t%d\t%s", c.Address, c.State, c.Index, cmp.Or(c.ID, c.Error))
 			if expires {
 				row += "\t" + formatKeepEnded(c.KeepEndedSeconds)

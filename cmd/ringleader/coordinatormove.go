@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
@@ -52,7 +53,7 @@ run it again.`,
 	}
 	cmd.Flags().BoolVar(&m.yes, "yes", false, "change the jobs, instead of only listing them")
 	cmd.Flags().BoolVar(&m.allowMissing, "allow-missing", false, "also move the jobs whose files TO lacks, for example because they are lost")
-	addJSONSwitch(cmd, &m.asJSON)
+	cli.AddJSONSwitch(cmd, &m.asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		var errFrom, errTo error
 		m.from, errFrom = place.FromHere(args[0])
@@ -89,7 +90,7 @@ func (m *storeMove) moveJobs(ctx context.Context, cl *client.Client, out io.Writ
 			list[i].Moved = true
 		}
 	}
-	return errors.Join(err, printList(out, m.asJSON, list, "JOB\tNEW STORE\tRESULT", func(j movedJob) string {
+	return errors.Join(err, cli.PrintList(out, m.asJSON, list, "JOB\tNEW STORE\tRESULT", func(j movedJob) string {
 		result := cmp.Or(j.Problem, "to move")
 		if j.Moved {
 			result = "moved"

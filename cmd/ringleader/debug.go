@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/debugging"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -51,7 +52,7 @@ starts from a checkpoint.`,
 	f.Int64Var(&d.steps, "steps", 0, fmt.Sprintf("N: train at most this many steps (default: all, or %d with --compare)", comparedSteps))
 	f.BoolVar(&d.pdb, "pdb", false, "open pdb where the program raises an exception")
 	f.BoolVar(&d.compare, "compare", false, "compare the weights with those of a plain loop, or of the program's own trainer")
-	addArgumentFlag(cmd, &d.jobFile, "FILE", "job")
+	cli.AddArgumentFlag(cmd, &d.jobFile, "FILE", "job")
 	return cmd
 }
 

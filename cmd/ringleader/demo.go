@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
@@ -42,13 +43,13 @@ workers, one of which is killed, and on one worker.`,
 			if jsonFile == "-" {
 				o.Out = cmd.ErrOrStderr()
 			}
-			o.Display = func() *progress.Display { return newDisplay(o.Log) }
+			o.Display = func() *progress.Display { return cli.NewDisplay(o.Log) }
 			if program {
 				report, err := demo.RunProgram(cmd.Context(), opener, o)
-				return writeOutcome(cmd.OutOrStdout(), jsonFile, report, &report.Error, err)
+				return cli.WriteOutcome(cmd.OutOrStdout(), jsonFile, report, &report.Error, err)
 			}
 			report, err := demo.Run(cmd.Context(), opener, o)
-			return writeOutcome(cmd.OutOrStdout(), jsonFile, report, &report.Error, err)
+			return cli.WriteOutcome(cmd.OutOrStdout(), jsonFile, report, &report.Error, err)
 		},
 	}
 	f := cmd.Flags()
@@ -57,6 +58,6 @@ workers, one of which is killed, and on one worker.`,
 	f.BoolVar(&program, "program", false, "train a PyTorch program instead")
 	f.StringVar(&o.RingTransport, "ring-transport", client.RingAuto, ringTransportUsage)
 	addSetFlag(cmd, &o.Set)
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	return cmd
 }

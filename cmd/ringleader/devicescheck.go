@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/lab/gpucheck"
@@ -44,7 +45,7 @@ func (d *deviceCheck) checkGPUs(cmd *cobra.Command, asJSON bool) error {
 	}
 	d.Version = version
 	d.Log = cmd.ErrOrStderr()
-	d.Display = func() *progress.Display { return newDisplay(d.Log) }
+	d.Display = func() *progress.Display { return cli.NewDisplay(d.Log) }
 	report, err := gpucheck.Run(cmd.Context(), opener, d.Options)
 	if report == nil {
 		return err
@@ -52,5 +53,5 @@ func (d *deviceCheck) checkGPUs(cmd *cobra.Command, asJSON bool) error {
 	if err != nil {
 		report.Error = err.Error()
 	}
-	return cmp.Or(err, printValue(cmd.OutOrStdout(), asJSON, report, "\n%s", report.Markdown()))
+	return cmp.Or(err, cli.PrintValue(cmd.OutOrStdout(), asJSON, report, "\n%s", report.Markdown()))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -17,7 +18,7 @@ import (
 )
 
 func newJob() *cobra.Command {
-	return newGroup("job", "Write, check, submit and control jobs", `
+	return cli.NewGroup("job", "Write, check, submit and control jobs", `
 Where a command takes the ID of a job, it also takes the job's key.`,
 		"  ringleader job init train.py > job.yaml\n  ringleader job submit job.yaml --wait",
 		jobInit(), jobValidate(), jobParams(), jobSubmit(), jobList(), jobShow(), jobWatch(), jobLogs(), jobOutputs(), jobExport(), jobDownload(), jobSet(),
@@ -62,12 +63,12 @@ func jobValidate() *cobra.Command {
 			if !asJSON {
 				printNotes(cmd.OutOrStdout(), m.Notes())
 			}
-			return printValue(cmd.OutOrStdout(), asJSON, fields{"job_digest": digest, "notes": append([]string{}, m.Notes()...)},
+			return cli.PrintValue(cmd.OutOrStdout(), asJSON, cli.Fields{"job_digest": digest, "notes": append([]string{}, m.Notes()...)},
 				"%s is valid; job digest %s\n", args[0], digest)
 		},
 	}
 	addSetFlag(cmd, &set)
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 // printNotes prints how the program reads a job where that may surprise.
@@ -79,12 +80,12 @@ func printNotes(w io.Writer, notes []string) {
 
 func jobControl(verb, short string, control controlFunc) *cobra.Command {
 	var asJSON bool
-	cmd := addJSONSwitch(&cobra.Command{Use: verb + " ID", Short: short, Example: "  ringleader job " + verb + " job-abcdefghij"}, &asJSON)
+	cmd := cli.AddJSONSwitch(&cobra.Command{Use: verb + " ID", Short: short, Example: "  ringleader job " + verb + " job-abcdefghij"}, &asJSON)
 	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := control(cl, ctx, args[0])
 		if err == nil {
 			warnOfNamesake(cl, j, args[0])
-			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s: %s\n", j.Id, api.StateName(j.State), j.Reason)
+			err = cli.PrintValue(out, asJSON, api.DescribeJob(j), "%s %s: %s\n", j.Id, api.StateName(j.State), j.Reason)
 		}
 		return err
 	})
@@ -111,11 +112,11 @@ how.queue of a job that has ended.`,
 			if n := len(j.Events); n > 0 {
 				result = j.Events[n-1].Text
 			}
-			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s\n", j.Id, result)
+			err = cli.PrintValue(out, asJSON, api.DescribeJob(j), "%s %s\n", j.Id, result)
 		}
 		return err
 	})
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 func jobParams() *cobra.Command {
@@ -131,25 +132,25 @@ func jobParams() *cobra.Command {
 				return err
 			}
 			if asJSON {
-				return writeJSON(cmd.OutOrStdout(), "-", describeParams(m))
+				return cli.WriteJSON(cmd.OutOrStdout(), "-", describeParams(m))
 			}
 			printNotes(cmd.OutOrStdout(), m.Notes())
 			return printParams(cmd.OutOrStdout(), m)
 		},
 	}
 	addSetFlag(cmd, &set)
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 // describeParams returns the JSON of job params.
-func describeParams(m training.Trainable) fields {
-	tensors := []fields{}
+func describeParams(m training.Trainable) cli.Fields {
+	tensors := []cli.Fields{}
 	for _, g := range m.Groups() {
 		for _, x := range g.Tensors {
-			tensors = append(tensors, fields{"part": g.Name, "name": x.Name, "shape": append([]int{}, x.Shape...)})
+			tensors = append(tensors, cli.Fields{"part": g.Name, "name": x.Name, "shape": append([]int{}, x.Shape...)})
 		}
 	}
-	return fields{"parameters": m.Size(), "tensors": tensors, "notes": append([]string{}, m.Notes()...)}
+	return cli.Fields{"parameters": m.Size(), "tensors": tensors, "notes": append([]string{}, m.Notes()...)}
 }
 
 // printParams prints the groups of parameters with their tensors. The tensors are left out if their

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/kept"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
@@ -86,7 +87,7 @@ func jobCancel() *cobra.Command {
 			warnOfNamesake(cl, j, chosen.Jobs...)
 		}
 		if chosen.asJSON && (err == nil || len(jobs) > 0) {
-			return errors.Join(err, writeJSON(out, "-", api.DescribeJobs(jobs)))
+			return errors.Join(err, cli.WriteJSON(out, "-", api.DescribeJobs(jobs)))
 		}
 		for _, j := range jobs {
 			if chosen.dryRun {
@@ -128,7 +129,7 @@ A project's archive is deleted with the last job that uses it.`,
 			return err
 		}
 		if chosen.asJSON {
-			return writeJSON(out, "-", api.DescribeDeletions(plan))
+			return cli.WriteJSON(out, "-", api.DescribeDeletions(plan))
 		}
 		printDeletions(out, api.DescribeDeletions(plan), chosen.dryRun)
 		return nil
@@ -173,7 +174,7 @@ Its store gets a mark, which counts even if the cluster forgets the job.`,
 		Example: "  ringleader job keep job-abcdefghij\n  ringleader job keep job-abcdefghij --undo",
 	}
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the job expire as others do, counted from its end")
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		action := rpcpb.JobAction_JOB_ACTION_KEEP
 		if undo {
@@ -195,7 +196,7 @@ Its store gets a mark, which counts even if the cluster forgets the job.`,
 		}
 		printWarning(info)
 		j := api.DescribeJob(info)
-		return printValue(out, asJSON, j, "%s expires %s\n", j.ID, cmp.Or(formatExpiry(j), "as other jobs do"))
+		return cli.PrintValue(out, asJSON, j, "%s expires %s\n", j.ID, cmp.Or(formatExpiry(j), "as other jobs do"))
 	})
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -9,13 +8,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"text/template"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/app/cli"
+	"github.com/ringleader-dev/ringleader/app/recommend/jobinit"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
@@ -73,7 +71,7 @@ The paths in the job file are relative to the working directory, so save it ther
 			if workers < 1 || workers > maxWorkersOfInit {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--workers %d: want 1 to %d", workers, maxWorkersOfInit))
 			}
-			text, ok := map[string][]byte{"cpu": job.Template(), "cuda": cudaJobText}[device]
+			text, ok := jobinit.Template(device)
 			if !ok {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--device %q: allowed: cpu, cuda", device))
 			}
@@ -120,17 +118,9 @@ The paths in the job file are relative to the working directory, so save it ther
 				if err != nil {
 					return err
 				}
-				if task == recspec.TaskRank {
-					text, err = formatRankerJob(data, device, meta.Ranking)
-					err = exitcode.With(exitcode.Input, err)
-				} else {
-					text, err = fitJobToData(text, data, meta.TrainableUsers)
-				}
-				if err != nil {
+				o := jobinit.Options{Data: data, Task: task, Device: device, Full: full}
+				if text, err = jobinit.ForData(o, meta); err != nil {
 					return err
-				}
-				if !full {
-					text = dropComments(text)
 				}
 			}
 			_, err := cmd.OutOrStdout().Write(text)
@@ -146,45 +136,6 @@ The paths in the job file are relative to the working directory, so save it ther
 	cmd.Flags().BoolVar(&full, "full", false, "with --data: explain the fields in comments, and show further ones")
 	derived.registerFlags(cmd)
 	return cmd
-}
-
-//go:embed jobinitcuda.yaml
-var cudaJobText []byte
-
-// fitJobToData gives the recommender's job file a data set, and at least one epoch. It writes
-// steps, since a job with epochs would refuse --set what.steps.
-func fitJobToData(text []byte, data string, users int) ([]byte, error) {
-	spec, err := job.Parse(text, ".")
-	if err != nil {
-		return nil, err
-	}
-	steps := max(spec.What.Steps, dataset.CountEpochSteps(spec.What, users))
-	for field, value := range map[string]string{"data": formatScalar(data), "steps": fmt.Sprint(steps)} {
-		at := regexp.MustCompile(`(?m)^  ` + field + `: (.*?) #`).FindSubmatchIndex(text)
-		text = slices.Concat(text[:at[2]], fmt.Appendf(nil, "%-*s", at[3]-at[2], value), text[at[3]:])
-	}
-	_, err = job.Parse(text, ".")
-	return text, exitcode.With(exitcode.Input, err)
-}
-
-// settingOfLine matches a line of a template up to its comment. A quoted value may contain a #.
-var settingOfLine = regexp.MustCompile(`^(?:"(?:\\.|[^"\\])*"|[^#"])*`)
-
-// dropComments returns only the settings of a template, with a hint where to find the rest.
-func dropComments(text []byte) []byte {
-	short := []byte("# To see what these fields mean, and further ones, repeat job init with --full.\n")
-	for line := range bytes.Lines(text) {
-		switch setting := strings.TrimRight(string(settingOfLine.Find(line)), " \n"); setting {
-		case "":
-		case "what:":
-			short = append(short, "\nwhat: # determines the weights\n"...)
-		case "how:":
-			short = append(short, "\nhow: # says where and how the job runs\n"...)
-		default:
-			short = fmt.Appendln(short, setting)
-		}
-	}
-	return short
 }
 
 // programOutline is what the text and the folder of a program say about its job.
@@ -294,32 +245,5 @@ var programJobText string
 
 // formatJob returns the job file, which it has parsed.
 func (p *programOutline) formatJob() ([]byte, error) {
-	return fillJobTemplate(programJobText, p, p.File)
-}
-
-// fillJobTemplate returns a job file that it has parsed. subject names the job in errors.
-func fillJobTemplate(source string, fields any, subject string) ([]byte, error) {
-	var text bytes.Buffer
-	form := template.Must(template.New("job").Funcs(template.FuncMap{"scalar": formatScalar}).Parse(source))
-	if err := form.Execute(&text, fields); err != nil {
-		return nil, err
-	}
-	here, err := os.Getwd()
-	if err != nil {
-		return nil, err
-	}
-	if _, err := job.Parse(text.Bytes(), here); err != nil {
-		return nil, fmt.Errorf("make a job of %s: %w", subject, err)
-	}
-	return text.Bytes(), nil
-}
-
-var plainScalar = regexp.MustCompile(`^[\w./][\w./-]*$`)
-
-// formatScalar returns a text as a value in YAML, whose quoted strings have the escapes of Go.
-func formatScalar(text string) string {
-	if plainScalar.MatchString(text) && !strings.EqualFold(text, "null") {
-		return text
-	}
-	return strconv.Quote(text)
+	return cli.FillJobTemplate(programJobText, p, p.File)
 }

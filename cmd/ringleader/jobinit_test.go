@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -171,27 +170,5 @@ func TestInitForGPUs(t *testing.T) {
 	}
 	if _, err := command(t, "job", "init", "--device", "cuda:0"); err == nil || !strings.Contains(err.Error(), "allowed: cpu, cuda") {
 		t.Errorf("--device cuda:0: %v", err)
-	}
-}
-
-func TestInitFitsTheJobToData(t *testing.T) {
-	for _, c := range []struct {
-		text  []byte
-		data  string
-		users int
-		steps int64
-	}{
-		{job.Template(), "shop", 2000, 300},
-		{job.Template(), "s3://bucket/a/name/that/is/longer/than/the/column", 96001, 1001},
-		{cudaJobText, "a: #b $1  steps: 5 #", 2048000, 2000},
-	} {
-		text, err := fitJobToData(c.text, c.data, c.users)
-		noError(t, err)
-		want := parseJob(t, string(c.text))
-		got := parseJob(t, string(text))
-		want.What.Data, want.What.Steps = got.What.Data, c.steps
-		if data, _ := url.PathUnescape(got.What.Data); got != want || !strings.HasSuffix(data, c.data) {
-			t.Errorf("%q gives %q in\n%s", c.data, got.What.Data, text)
-		}
 	}
 }

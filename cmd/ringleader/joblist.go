@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -49,7 +50,7 @@ func jobList() *cobra.Command {
 	f.StringVar(&choice.filter.Search, "search", "", "WORDS: only jobs that have each word in their name, key, owner or queue, or at the start of their id, job digest or a state digest")
 	f.BoolVar(&choice.filter.Archived, "archived", false, "list the jobs that ended before the newest 1,000, instead of the others")
 	f.IntVar(&choice.limit, "limit", 0, "N: only the newest N of these jobs (default: all)")
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		list, err := cl.ListPage(ctx, &rpcpb.ListJobsRequest{Filter: &choice.filter})
 		if err != nil {
@@ -58,7 +59,7 @@ func jobList() *cobra.Command {
 		choice.noteArchived(ctx, cl, list.Jobs, cmd.ErrOrStderr())
 		// Scripts count columns from the left, and the reason has blanks. New columns go between.
 		const header = "JOB\tNAME\tOWNER\tSTATE\tSTEP\tAGE\tKEY\tQUEUE\tREASON"
-		return printList(out, asJSON, choice.chooseJobs(api.DescribeJobs(list.Jobs)), header, func(j api.Job) string {
+		return cli.PrintList(out, asJSON, choice.chooseJobs(api.DescribeJobs(list.Jobs)), header, func(j api.Job) string {
 			age := formatAge(time.Since(j.Submitted))
 			return strings.Join([]string{
 				j.ID, j.Name, j.Owner, j.State, formatStep(j, "/"), age,
@@ -144,14 +145,14 @@ func jobShow() *cobra.Command {
 		Use: "show ID", Short: "Show the state, workers, checkpoints and history of a job",
 		Example: "  ringleader job show job-abcdefghij",
 	}
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	show := func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := cl.Get(ctx, args[0])
 		if err != nil {
 			return err
 		}
 		if asJSON {
-			return writeJSON(out, "-", api.DescribeJob(j))
+			return cli.WriteJSON(out, "-", api.DescribeJob(j))
 		}
 		return printJob(out, api.DescribeJob(j))
 	}

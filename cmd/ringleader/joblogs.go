@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -81,7 +82,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 // chooseLineFormat returns a function that prints a line of a log.
 func chooseLineFormat(w io.Writer, asJSON bool) func(runlog.Line) error {
 	format := runlog.Line.String
-	if terminalWidth(w) > 0 {
+	if cli.TerminalWidth(w) > 0 {
 		format = runlog.Line.Brief
 	}
 	return func(l runlog.Line) error {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/runs"
@@ -35,7 +36,7 @@ func jobOutputs() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "outputs RUN", Short: "List or download the files that a program's evaluate has written",
-		Long: aboutRuns + fmt.Sprintf(`
+		Long: cli.AboutRuns + fmt.Sprintf(`
 
 A job keeps what evaluate writes to its folder of outputs: the newest version of
 each file, up to %d files and %s. The runs of a store share that folder, so a
@@ -94,14 +95,14 @@ warning names the files that a different run has written.`, outputs.MaxFiles, pr
 				_, err := fmt.Fprintf(cmd.ErrOrStderr(), "%s has no outputs\n", args[0])
 				return err
 			}
-			return printList(out, asJSON, files, "NAME\tSIZE\tSTORED", func(f outputs.File) string {
+			return cli.PrintList(out, asJSON, files, "NAME\tSIZE\tSTORED", func(f outputs.File) string {
 				return printable.Escape(f.Name) + "\t" + printable.Bytes(f.Size) + "\t" + f.Modified.Local().Format(time.DateTime)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "DIR: download the files into this new directory")
 	cmd.Flags().StringArrayVar(&only, "only", nil, "NAME: only this file, or the files in this folder (repeatable)")
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)
 	return cmd

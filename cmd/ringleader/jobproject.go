@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -36,10 +37,10 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 		return err
 	}
 	warn, program := cmd.ErrOrStderr(), spec.What.Program
-	out, list := cmd.OutOrStdout(), []fields{}
+	out, list := cmd.OutOrStdout(), []cli.Fields{}
 	printNotes(warn, notes)
 	listFile := func(name string, size int) {
-		if list = append(list, fields{"name": name, "bytes": size}); !s.waiting.asJSON {
+		if list = append(list, cli.Fields{"name": name, "bytes": size}); !s.waiting.asJSON {
 			fmt.Fprintf(out, "%9d  %s\n", size, printable.Escape(name))
 		}
 	}
@@ -75,7 +76,7 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 		fmt.Fprintf(warn, "%d files, %d KiB; nothing was submitted\n", count, (size+1023)>>10)
 	}
 	if s.waiting.asJSON {
-		return writeJSON(out, "-", list)
+		return cli.WriteJSON(out, "-", list)
 	}
 	return nil
 }

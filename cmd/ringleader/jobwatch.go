@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/divergence"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/app/runs"
@@ -149,7 +150,7 @@ func judgeJob(j *rpcpb.JobInfo, id string) error {
 func followProgress(
 	ctx context.Context, cmd *cobra.Command, cl *client.Client, id string,
 ) (last *rpcpb.JobInfo, err error) {
-	show := newDisplay(cmd.ErrOrStderr())
+	show := cli.NewDisplay(cmd.ErrOrStderr())
 	defer show.Done()
 	var seen history.SeenEvents
 	err = cl.Watch(ctx, id, func(j *rpcpb.JobInfo) error {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/coordinator"
 	"github.com/ringleader-dev/ringleader/lab/inject"
@@ -12,7 +13,7 @@ import (
 
 // newLab returns the hidden commands that package cluster starts when a run has faults.
 func newLab() *cobra.Command {
-	cmd := newGroup("lab", "Run coordinators and workers that can inject faults into themselves", `
+	cmd := cli.NewGroup("lab", "Run coordinators and workers that can inject faults into themselves", `
 The commands have the flags of "ringleader worker" and "ringleader coordinator".
 Their parent process writes orders to their standard input.`,
 		"  ringleader lab worker --dir worker-0 --hold 20,40", labWorker(), labCoordinator())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 	"github.com/ringleader-dev/ringleader/worker/device/cuda"
 )
@@ -58,11 +59,11 @@ A job gives identical weights on all machines of one numerics class. "ringleader
 				return err
 			}
 			defer func() { _ = dev.Close() }() // fails only if memory is still allocated
-			return printValue(cmd.OutOrStdout(), asJSON, fields{"version": version, "go": runtime.Version(), "numerics_class": dev.Class()},
+			return cli.PrintValue(cmd.OutOrStdout(), asJSON, cli.Fields{"version": version, "go": runtime.Version(), "numerics_class": dev.Class()},
 				"ringleader %s %s\nnumerics class of this machine's CPU: %s\n", version, runtime.Version(), dev.Class())
 		},
 	}
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 // libraryVersions returns the versions that manifests record: those that can change the bits of a
@@ -98,15 +99,15 @@ $RINGLEADER_CUBLASLT selects a file of cuBLASLt, here and in all other commands.
 				return err
 			}
 			defer func() { _ = dev.Close() }() // fails only if memory is still allocated
-			list := []fields{{"name": dev.Name(), "lanes": dev.Lanes(), "numerics_class": dev.Class()}}
+			list := []cli.Fields{{"name": dev.Name(), "lanes": dev.Lanes(), "numerics_class": dev.Class()}}
 			text := fmt.Sprintf("%-8s %d lanes, numerics class %s\n", dev.Name(), dev.Lanes(), dev.Class())
 			gpus, err := cuda.List()
 			if err != nil {
-				list = append(list, fields{"name": "cuda", "error": err.Error()})
+				list = append(list, cli.Fields{"name": "cuda", "error": err.Error()})
 				text += fmt.Sprintf("%-8s none: %v\n", "cuda", err)
 			}
 			for _, g := range gpus {
-				d := fields{"name": g.Name, "model": g.Model, "arch": g.Arch, "bytes": g.Bytes}
+				d := cli.Fields{"name": g.Name, "model": g.Model, "arch": g.Arch, "bytes": g.Bytes}
 				text += fmt.Sprintf("%-8s %s, %s, %d MiB, ", g.Name, g.Model, g.Arch, g.Bytes>>20)
 				if g.Problem != nil {
 					d["error"] = g.Problem.Error()
@@ -125,9 +126,9 @@ $RINGLEADER_CUBLASLT selects a file of cuBLASLt, here and in all other commands.
 				}
 				list = append(list, d)
 			}
-			return printValue(cmd.OutOrStdout(), asJSON, list, "%s", text)
+			return cli.PrintValue(cmd.OutOrStdout(), asJSON, list, "%s", text)
 		},
 	}
 	check.registerFlags(cmd)
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }

@@ -17,7 +17,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend/commands"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -81,34 +83,11 @@ func endingSignals() []os.Signal {
 	return signals
 }
 
-// newDaemonLog returns the log of a coordinator or worker. The process survives the end of the
-// log's reader.
-func newDaemonLog() *slog.Logger {
-	signal.Ignore(syscall.SIGPIPE)
-	if logFormat == logJSON {
-		return daemonlog.NewJSON(&printable.Writer{To: stderr})
-	}
-	return daemonlog.New(stderr)
-}
-
 // logFormat is the value of --log-format, of the processes that have a log.
-var logFormat = logText
+var logFormat = cli.LogText
 
-const (
-	logText = "text"
-	logJSON = "json"
-)
-
-// addLogFormat adds the flag --log-format. Its check runs before the command.
-func addLogFormat(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&logFormat, "log-format", logText, "FORMAT: format of the log on standard error: text, or json with an object on each line")
-	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if logFormat != logText && logFormat != logJSON {
-			return exitcode.With(exitcode.Usage, fmt.Errorf("--log-format %q: allowed: %s, %s", logFormat, logText, logJSON))
-		}
-		return nil
-	}
-}
+// newDaemonLog returns the log of a coordinator or worker.
+func newDaemonLog() *slog.Logger { return logFormat.NewDaemonLog(stderr) }
 
 // errorFileVariable names a file that gets the error as JSON, in the place of standard error.
 const errorFileVariable = "RINGLEADER_ERROR_FILE"
@@ -124,7 +103,7 @@ func reportError(err error, file string) {
 			return
 		}
 	}
-	if logFormat == logJSON {
+	if logFormat == cli.LogJSON {
 		slog.New(slog.NewJSONHandler(&printable.Writer{To: stderr}, nil)).Error(text)
 		return
 	}
@@ -140,21 +119,22 @@ func exitCode(ctx context.Context, err error) int {
 }
 
 func newRoot() *cobra.Command {
-	root := newGroup("ringleader", "Train neural networks on an elastic gang of workers", `
+	root := cli.NewGroup("ringleader", "Train neural networks on an elastic gang of workers", `
 The weights depend on the job, never on the cluster: they are the same
 on any number of workers, through failures, joins and restarts.`,
 		"  ringleader demo\n  ringleader local job.yaml --dir run --workers 2\n  ringleader job submit job.yaml --wait")
 	cobra.EnableCommandSorting = false // the help lists commands in the order of their definition
 	root.SilenceErrors, root.SilenceUsage = true, true
-	root.SetHelpFunc(printHelp)
+	root.SetHelpFunc(cli.PrintHelp)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitcode.With(exitcode.Usage, err) })
+	recommender := commands.New(cli.Env{Opener: &opener, Stderr: stderr, LogFormat: &logFormat, Version: version})
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command
 	}{
 		{"Train on this machine", []*cobra.Command{newDemo(), newRun(), newLocal(), newDebug()}},
 		{"Train on a cluster", []*cobra.Command{newCoordinator(), newWorker(), newJob(), newQueue(), newSecret(), newUsage(), newDashboard(), newToken()}},
-		{"Data and models", []*cobra.Command{newData(), newCheckpoint(), newRuns(), newEvaluate(), newEmbed(), newRecommend(), newServe()}},
+		{"Data and models", append([]*cobra.Command{recommender.Data, newCheckpoint(recommender.Checkpoint), newRuns()}, recommender.Models...)},
 		{"Tests and measurements", []*cobra.Command{newBench(), newChaos(), newReproduce()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
@@ -172,11 +152,11 @@ on any number of workers, through failures, joins and restarts.`,
 // takes, wrong arguments exit like wrong flags, the help explains the values of flags, and --json
 // and RUN mean the same everywhere.
 func prepareCommands(cmd *cobra.Command) {
-	prepareFlags(cmd.Flags())
-	prepareJSON(cmd)
+	cli.PrepareFlags(cmd.Flags())
+	cli.PrepareJSON(cmd)
 	prepareRuns(cmd)
 	cmd.Flags().BoolP("help", "h", false, "show this help")
-	cmd.DisableFlagsInUseLine = !hasFlags(cmd)
+	cmd.DisableFlagsInUseLine = !cli.HasFlags(cmd)
 	check := cmd.Args
 	if check == nil {
 		check = argumentsOf(cmd.Use)

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -69,8 +70,8 @@ func TestHelp(t *testing.T) {
 			t.Errorf("%s --help shows a value after a switch", c.CommandPath())
 		}
 		for line := range strings.Lines(help.String()) {
-			if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > maxHelpWidth && !strings.Contains(line, "(default ") {
-				t.Errorf("%s --help: %d columns, want at most %d: %s", c.CommandPath(), n, maxHelpWidth, line)
+			if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > cli.MaxHelpWidth && !strings.Contains(line, "(default ") {
+				t.Errorf("%s --help: %d columns, want at most %d: %s", c.CommandPath(), n, cli.MaxHelpWidth, line)
 			}
 		}
 		for line := range strings.Lines(c.Example) {
@@ -95,7 +96,7 @@ func TestRareFlags(t *testing.T) {
 	check = func(c *cobra.Command) {
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			found[f.Name] = true
-			if f.Annotations[cobra.BashCompOneRequiredFlag] != nil && slices.Contains(rareFlags, f.Name) {
+			if f.Annotations[cobra.BashCompOneRequiredFlag] != nil && slices.Contains(cli.RareFlags, f.Name) {
 				t.Errorf("%s needs --%s, which the help lists as rare", c.CommandPath(), f.Name)
 			}
 		})
@@ -104,7 +105,7 @@ func TestRareFlags(t *testing.T) {
 		}
 	}
 	check(newRoot())
-	for _, name := range rareFlags {
+	for _, name := range cli.RareFlags {
 		if !found[name] {
 			t.Errorf("no command has --%s", name)
 		}

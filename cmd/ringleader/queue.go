@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -20,7 +21,7 @@ import (
 )
 
 func newQueue() *cobra.Command {
-	return newGroup("queue", "Divide the workers of a cluster among teams", `
+	return cli.NewGroup("queue", "Divide the workers of a cluster among teams", `
 A job names its queue in how.queue. Other jobs are in the default queue, which has
 weight 1, no guarantee and no limit.`,
 		"  ringleader queue set ads --guarantee cuda=8 --limit cuda=32 --weight 2\n  ringleader queue list",
@@ -115,13 +116,13 @@ func quotaOf(q *rpcpb.Queue, device string) *rpcpb.Quota {
 func queueList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{Use: "list", Short: "List the queues, with their workers and jobs", Example: "  ringleader queue list"}
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		queues, err := cl.ListQueues(ctx)
 		if err != nil {
 			return err
 		}
-		return printList(out, asJSON, api.DescribeQueues(queues), "QUEUE\tWEIGHT\tRUNNING\tWAITING\tWORKERS", func(q api.Queue) string {
+		return cli.PrintList(out, asJSON, api.DescribeQueues(queues), "QUEUE\tWEIGHT\tRUNNING\tWAITING\tWORKERS", func(q api.Queue) string {
 			notes := q.DescribeDevices()
 			if q.Share {
 				notes = append(notes, "shares its jobs")

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -54,7 +55,7 @@ func (c *connection) getSweep(ctx context.Context, key, owner string) ([]*rpcpb.
 
 // printSweep prints the ranked table of jobs, which must have their specs.
 func printSweep(w io.Writer, jobs []*rpcpb.JobInfo) error {
-	return printRanking(w, gateway.RankJobs(api.DescribeJobs(jobs)), terminalWidth(w))
+	return printRanking(w, gateway.RankJobs(api.DescribeJobs(jobs)), cli.TerminalWidth(w))
 }
 
 // valueWidth is the number of characters that a table shows of a field's value.
@@ -85,7 +86,7 @@ func printRanking(w io.Writer, r gateway.Ranking, width int) error {
 		short := f.Shorten(valueWidth)
 		addColumn(shortenField(name, r.Fields), func(i int, _ gateway.RankedJob) string { return short[i] })
 	}
-	if err := printFolded(w, rows, width); err != nil {
+	if err := cli.PrintFolded(w, rows, width); err != nil {
 		return err
 	}
 	by := "loss of the last step"

@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ringleader-dev/ringleader/app/cli"
 )
 
 const updateCommand = "go test ./cmd/ringleader -run TestReference -update"
@@ -76,7 +78,7 @@ func TestReferenceOfCommands(t *testing.T) {
 		"`ringleader COMMAND --help` prints the same, with examples. The [exit code](exit-codes.md) says how a command ended.\n\n"+
 		"## Runs and jobs\n\n%s A folder that is a run comes before a job with its name as the key.\n\n"+
 		"## Shared flags\n\n`--json FILE` and `--json -` work too. So put `--json` after the arguments.\n%s",
-		updateCommand, toMarkdown(aboutRuns), flagTable)
+		updateCommand, toMarkdown(cli.AboutRuns), flagTable)
 	for _, row := range slices.Sorted(maps.Keys(uses)) {
 		if uses[row] >= sharedFrom {
 			page.WriteString(row)
@@ -91,10 +93,10 @@ func TestReferenceOfCommands(t *testing.T) {
 			fmt.Fprintf(&page, "`%s %s`: ", cmd.Parent().CommandPath(), cmd.Use)
 		}
 		page.WriteString(toMarkdown(cmd.Short) + ".\n")
-		for _, p := range splitParagraphs(cmd.Long) {
-			if isPreformatted(p) {
+		for _, p := range cli.SplitParagraphs(cmd.Long) {
+			if cli.IsPreformatted(p) {
 				fmt.Fprintf(&page, "\n```text\n%s\n```\n", p)
-			} else if p != aboutRuns {
+			} else if p != cli.AboutRuns {
 				fmt.Fprintf(&page, "\n%s\n", toMarkdown(p))
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/lab/reproduce"
 	"github.com/ringleader-dev/ringleader/lab/reproduce/paper"
@@ -84,7 +85,7 @@ used again.`,
 	f.StringSliceVar(&o.Scores, "scores", nil, "NAME=FILE,...: compare with scores of other programs; only for the table ranking")
 	f.Float64Var(&o.ValidationDays, "validation-days", 0, "DAYS: judge rankers on the last days before the evaluation, to choose settings; only for the table ranking")
 	f.StringVar(&reportFile, "report", "", "FILE: also write the report as Markdown to this file")
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	return cmd
 }
 
@@ -104,7 +105,7 @@ func writeTables(cmd *cobra.Command, report any, writeText func(io.Writer) error
 			err = fmt.Errorf("--report: %w", err)
 		}
 	}
-	return errors.Join(err, writeResult(cmd, jsonFile, report, func(w io.Writer) error {
+	return errors.Join(err, cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error {
 		_, err := w.Write(text.Bytes())
 		return err
 	}))

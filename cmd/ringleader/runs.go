@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/app/runs"
@@ -14,7 +15,7 @@ import (
 )
 
 func newRuns() *cobra.Command {
-	return newGroup("runs", "Compare runs, and explain a loss spike", aboutRuns,
+	return cli.NewGroup("runs", "Compare runs, and explain a loss spike", cli.AboutRuns,
 		"  ringleader runs compare run-a run-b\n  ringleader runs explain run --allow-programs", runsCompare(), runsExplain())
 }
 
@@ -50,7 +51,7 @@ by their final loss if they have none.`,
 				if err != nil {
 					return err
 				}
-				return writeResult(cmd, jsonFile, gateway.RankJobs(api.DescribeJobs(jobs)), func(w io.Writer) error { return printSweep(w, jobs) })
+				return cli.WriteResult(cmd, jsonFile, gateway.RankJobs(api.DescribeJobs(jobs)), func(w io.Writer) error { return printSweep(w, jobs) })
 			}
 			var list []*runs.Summary
 			for _, arg := range args {
@@ -61,12 +62,12 @@ by their final loss if they have none.`,
 				list = append(list, s)
 			}
 			c := runs.Compare(list)
-			return writeResult(cmd, jsonFile, c.Reduce(points), func(w io.Writer) error { return printFolded(w, c.Rows(), terminalWidth(w)) })
+			return cli.WriteResult(cmd, jsonFile, c.Reduce(points), func(w io.Writer) error { return cli.PrintFolded(w, c.Rows(), cli.TerminalWidth(w)) })
 		},
 	}
 	cmd.Flags().StringVar(&sweep, "sweep", "", "KEY: rank the jobs of the sweep with this key, instead of RUNs")
 	cmd.Flags().StringVar(&owner, "owner", "", "NAME: owner of the sweep, if several people have its key")
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	addPointsFlag(cmd, &points, 1000)
 	cluster.registerFlags(cmd)
 	return cmd

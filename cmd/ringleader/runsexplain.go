@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/debugging"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -56,8 +57,8 @@ job, such as how.python and how.secrets.`,
 	f.StringVar(&e.save, "save", "", "DIR: store the state before the step as a checkpoint, and print the command that forks from it")
 	f.StringArrayVar(&e.writable, "allow-write", nil, "PATH: let the program change this file or folder; can be repeated")
 	addSetFlag(cmd, &e.set)
-	addProgramsFlag(cmd)
-	addJSONFlag(cmd, &e.json)
+	cli.AddProgramsFlag(cmd, &opener)
+	cli.AddJSONFlag(cmd, &e.json)
 	return cmd
 }
 
@@ -98,7 +99,7 @@ func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
 	if err := os.Mkdir(written, 0o700); err != nil {
 		return err
 	}
-	show, stop := showStages(cmd)
+	show, stop := cli.ShowStages(cmd)
 	s := debugging.Session{
 		Opener: found.opener, Job: spec, Cache: filepath.Join(temporary, "cache"), Notes: &printable.Writer{To: show},
 		Debug: program.Debug{Input: os.Stdin, Output: os.Stderr, ReplayFolder: written, Confinement: confinement},
@@ -108,7 +109,7 @@ func (e *explainFlags) explainRun(cmd *cobra.Command, found foundRun) error {
 	if err != nil {
 		return err
 	}
-	return writeResult(cmd, e.json, explanation, func(w io.Writer) error { return explanation.Print(w, e.top) })
+	return cli.WriteResult(cmd, e.json, explanation, func(w io.Writer) error { return explanation.Print(w, e.top) })
 }
 
 // confineWrites checks --allow-write, and warns if the kernel cannot protect the other files.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -19,7 +20,7 @@ import (
 )
 
 func newSecret() *cobra.Command {
-	return newGroup("secret", "Keep tokens and passwords for the programs of jobs", `
+	return cli.NewGroup("secret", "Keep tokens and passwords for the programs of jobs", `
 A job names its secrets in how.secrets. Its program and uv get them as environment
 variables. No command shows a value.`,
 		"  ringleader secret set HF_TOKEN < token.txt\n  ringleader secret list",
@@ -94,13 +95,13 @@ func secretList() *cobra.Command {
 		Use: "list", Short: "List the secrets that your jobs can get, without their values",
 		Long: "Administrators see the secrets of all people and queues.", Example: "  ringleader secret list",
 	}
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		secrets, err := cl.ListSecrets(ctx)
 		if err != nil {
 			return err
 		}
-		return printList(out, asJSON, api.DescribeSecrets(secrets...), "NAME\tOF\tSET (UTC)\tBY", func(s api.Secret) string {
+		return cli.PrintList(out, asJSON, api.DescribeSecrets(secrets...), "NAME\tOF\tSET (UTC)\tBY", func(s api.Secret) string {
 			holder, note := s.Person, ""
 			if s.Queue != "" {
 				holder = "queue " + s.Queue

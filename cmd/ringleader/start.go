@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
@@ -30,7 +31,7 @@ func appendStart(set *[]string, place string) (err error) {
 
 // allowStoredJob lets --resume take the place of a command's argument FILE.
 func allowStoredJob(cmd *cobra.Command) {
-	addProgramsFlag(cmd)
+	cli.AddProgramsFlag(cmd, &opener)
 	check := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 && cmd.Flags().Lookup("resume").Value.String() != "" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/identity"
@@ -20,7 +21,7 @@ import (
 )
 
 func newToken() *cobra.Command {
-	return newGroup("token", "Manage the keys and tokens of a cluster", `
+	return cli.NewGroup("token", "Manage the keys and tokens of a cluster", `
 The cluster key is the secret of a cluster: coordinators need it, and with it all
 commands are allowed. A worker needs only a worker key. People and scripts get
 tokens, which allow less, expire, and can be revoked:
@@ -180,13 +181,13 @@ secrets, the first is used, and all are accepted.`,
 				}
 				list = append(list, s)
 			}
-			return printList(cmd.OutOrStdout(), asJSON, list, "KIND\tCLUSTER\tROLE\tNAME\tTOKEN\tVALID UNTIL\tQUEUE", func(s shownSecret) string {
+			return cli.PrintList(cmd.OutOrStdout(), asJSON, list, "KIND\tCLUSTER\tROLE\tNAME\tTOKEN\tVALID UNTIL\tQUEUE", func(s shownSecret) string {
 				return strings.Join([]string{s.Kind, s.Cluster, s.Role, s.Name, s.Serial, formatTime(s.ValidUntil, time.DateOnly), s.Queue}, "\t")
 			})
 		},
 	}
 	cluster.registerToken(cmd)
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 func tokenList() *cobra.Command {
@@ -209,7 +210,7 @@ it became the leader. The token (all) stands for a name that is locked out.`,
 				t.KeyRemoved,
 			})
 		}
-		return printList(out, asJSON, list, "TOKEN\tNAME\tROLE\tVALID UNTIL\tLAST CALL\tFROM\tREVOKED", func(t listedToken) string {
+		return cli.PrintList(out, asJSON, list, "TOKEN\tNAME\tROLE\tVALID UNTIL\tLAST CALL\tFROM\tREVOKED", func(t listedToken) string {
 			revoked := formatTime(t.Revoked, time.DateTime)
 			if t.RevokedBy != "" {
 				revoked += " by " + t.RevokedBy
@@ -222,7 +223,7 @@ it became the leader. The token (all) stands for a name that is locked out.`,
 			}, "\t")
 		})
 	})
-	return addJSONSwitch(cmd, &asJSON)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 // timeOfMillis returns the zero time for an event that did not happen.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -35,7 +36,7 @@ does not remove its hours.`,
 	f.StringVar(&q.From, "from", "", "DAY: first day, as in 2026-03-01")
 	f.StringVar(&q.Until, "until", "", "DAY: last day")
 	f.StringSliceVar(&q.By, "by", api.UsageGroups(), "FIELD,...: fields to group by")
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		rows, err := cl.Usage(ctx, q.From, q.Until)
 		if err != nil {
@@ -51,7 +52,7 @@ does not remove its hours.`,
 			return strings.Join(cells, "\t")
 		}
 		header := joinCells("DAY", "PERSON", "QUEUE", "DEVICE", "HOURS")
-		return printList(out, asJSON, api.SumUsage(rows, q.By...), header, func(u api.Usage) string {
+		return cli.PrintList(out, asJSON, api.SumUsage(rows, q.By...), header, func(u api.Usage) string {
 			return joinCells(cmp.Or(u.Day, "earlier"), cmp.Or(u.Person, "-"), cmp.Or(u.Queue, "-"), u.Device, fmt.Sprintf("%.4f", u.DeviceHours))
 		})
 	})

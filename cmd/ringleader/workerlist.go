@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 )
@@ -20,7 +21,7 @@ import (
 func workerList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{Use: "list", Short: "List the workers of a cluster", Example: "  ringleader worker list"}
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		info, err := cl.Cluster(ctx)
 		if err != nil {
@@ -33,7 +34,7 @@ func workerList() *cobra.Command {
 		if usesGRPC {
 			header += "\tTRANSPORT"
 		}
-		return printList(out, asJSON, workers, header, func(w api.Worker) string {
+		return cli.PrintList(out, asJSON, workers, header, func(w api.Worker) string {
 			cells := []string{
 				w.ID, w.ShownState(), w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.RingEncryption, string(w.Labels),
 				cmp.Or(w.Version, "unknown"), cmp.Or(w.Programs, "unknown"),

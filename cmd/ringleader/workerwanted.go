@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -50,7 +51,7 @@ Without a leader, the command fails and prints no number.`,
 	f.StringVar(&query.Class, "class", "", "NAME: numerics class of the workers (default: whichever a job needs)")
 	f.BoolVar(&query.NoPrograms, "no-programs", false, "the workers run without --allow-programs")
 	f.StringVar(&query.Max, "max", "", "N: the most workers that your pool runs (default: no limit)")
-	addJSONSwitch(cmd, &asJSON)
+	cli.AddJSONSwitch(cmd, &asJSON)
 	cluster.registerFlags(cmd)
 	return cmd
 }

@@ -1,4 +1,4 @@
-package main
+package commands
 
 import (
 	"fmt"
@@ -7,10 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/recommend"
 )
 
-func checkpointChooseTerms() *cobra.Command {
+func checkpointChooseTerms(env cli.Env) *cobra.Command {
 	var asJSON bool
 	var o recommend.TermsOptions
 	cmd := &cobra.Command{
@@ -30,24 +31,24 @@ of the learned score, which needs no such step.`,
 		Example: "  ringleader checkpoint choose-terms run-0302 --data shop-0302",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Checkpoint = args[0]
-			_, stop := showStages(cmd)
-			t, err := recommend.StoreTerms(cmd.Context(), opener, o, cmd.ErrOrStderr())
+			_, stop := cli.ShowStages(cmd)
+			t, err := recommend.StoreTerms(cmd.Context(), *env.Opener, o, cmd.ErrOrStderr())
 			stop()
 			if err != nil {
 				return err
 			}
 			if asJSON {
-				return writeJSON(cmd.OutOrStdout(), "-", t)
+				return cli.WriteJSON(cmd.OutOrStdout(), "-", t)
 			}
 			return printTerms(cmd.OutOrStdout(), t)
 		},
 	}
 	cmd.Flags().StringVar(&o.Data, "data", "", "URL: data set (required)")
 	cmd.Flags().StringVar(&o.Previous, "previous", "", "RUN: the model before RUN (default: the one from which RUN started, or else RUN itself)")
-	addCacheFlag(cmd)
-	addDeviceFlags(cmd, &o.Device)
-	addProgramsFlag(cmd)
-	return addJSONSwitch(cmd, &asJSON)
+	addCacheFlag(cmd, env)
+	cli.AddDeviceFlags(cmd, &o.Device)
+	cli.AddProgramsFlag(cmd, env.Opener)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 func printTerms(w io.Writer, t *recommend.StoredTerms) error {

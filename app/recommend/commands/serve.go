@@ -1,4 +1,4 @@
-package main
+package commands
 
 import (
 	"fmt"
@@ -7,11 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 )
 
-func newServe() *cobra.Command {
+func newServe(env cli.Env) *cobra.Command {
 	var o recommend.ServeOptions
 	cmd := &cobra.Command{
 		Use:   "serve",
@@ -33,25 +34,25 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 		Example: "  ringleader serve demo-run/faulted --data demo-run/data\n" +
 			`  curl -d '{"user": "1", "count": 5, "explain": true}' http://127.0.0.1:7700/v1/recommend` + "\n" +
 			"  ringleader serve --ranker ranking-run --data shop   # sorts the candidates of requests",
-		Annotations: map[string]string{followsRuns: "yes"},
+		Annotations: map[string]string{cli.FollowsRuns: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.TowersOnly {
-				noteUnused(cmd, "with --towers-only", "score")
+				cli.NoteUnused(cmd, "with --towers-only", "score")
 			}
 			if o.Ranker == "" {
-				noteUnused(cmd, "without --ranker", "clock")
+				cli.NoteUnused(cmd, "without --ranker", "clock")
 			}
 			if o.Actions != "" {
-				noteUnused(cmd, "with --actions", "actions-mib")
+				cli.NoteUnused(cmd, "with --actions", "actions-mib")
 			}
-			_, stopStages := showStages(cmd)
+			_, stopStages := cli.ShowStages(cmd)
 			stop := sync.OnceFunc(stopStages)
 			defer stop()
 			ready := func(url string) {
 				stop()
 				fmt.Fprintf(cmd.OutOrStdout(), "The server is ready. Open %s in a browser.\n", url)
 			}
-			return recommend.Serve(cmd.Context(), opener, o, newDaemonLog(), ready, cmd.ErrOrStderr())
+			return recommend.Serve(cmd.Context(), *env.Opener, o, env.LogFormat.NewDaemonLog(env.Stderr), ready, cmd.ErrOrStderr())
 		},
 	}
 	f := cmd.Flags()
@@ -61,7 +62,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions of --data up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
 	addTowersFlag(cmd, &o.TowersOnly)
 	addScoreFlag(cmd, &o.Score)
-	addProgramsFlag(cmd)
+	cli.AddProgramsFlag(cmd, env.Opener)
 	f.StringVar(&o.BlockedItems, "blocked-items", "", "FILE: ids of items to leave out of every list, one on each line; read again every second")
 	f.StringVar(&o.BlockedUsers, "blocked-users", "", "FILE: ids of users to treat as erased, one on each line; read again every second")
 	addClockFlag(cmd, &o.Clock)
@@ -76,29 +77,12 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.Key, "tls-key", "", "FILE: key of the certificate, as PEM")
 	f.StringVar(&o.Password, "password-file", "", "FILE: a password that clients must send (HTTP basic authentication)")
 	addSearchFlags(cmd, &o)
-	addCacheFlag(cmd)
-	addDeviceFlags(cmd, &o.Device)
-	addLogFormat(cmd)
-	addArgumentFlag(cmd, &o.Checkpoint, "[RUN]", "checkpoint")
+	addCacheFlag(cmd, env)
+	cli.AddDeviceFlags(cmd, &o.Device)
+	cli.AddLogFormat(cmd, env.LogFormat)
+	cli.AddArgumentFlag(cmd, &o.Checkpoint, "[RUN]", "checkpoint")
 	f.StringVar(&o.Placement, "placement", "device", "PART: part of the model and the ranker that the CPU computes beside a GPU: device (nothing), lookup, projection, mixed (all before the transformer)")
 	f.IntVar(&o.Device.Lanes, "lanes", 0,
 		"N: groups of requests to answer at the same time (default: one for each CPU; 1 on a GPU)")
 	return cmd
-}
-
-func addClockFlag(cmd *cobra.Command, clock *server.Clock) {
-	cmd.Flags().StringVar((*string)(clock), "clock", string(server.AutoClock),
-		"NAME: the ranker's time: wall (now), data (--as-of, or the user's newest action), or auto (wall if --as-of is end and less than 30 days ago)")
-}
-
-func addRankerFlags(cmd *cobra.Command, o *recommend.ServeOptions) {
-	f := cmd.Flags()
-	f.StringVar(&o.Ranker, "ranker", "", "RUN: a ranking model (what.task: rank), which sorts the found items")
-	f.StringVar(&o.RankBy, "rank-by", "", "LABEL=WEIGHT,...: the ranker's score is the sum of the labels' probabilities with these weights (default: the first label of the data set)")
-}
-
-func addSearchFlags(cmd *cobra.Command, o *recommend.ServeOptions) {
-	f := cmd.Flags()
-	f.StringVar(&o.Embeddings, "embeddings", "", "URL: take the items and the score from the --out of embed, for the same model, data and time (default: compute them)")
-	f.BoolVar(&o.Index, "index", false, "search a large catalogue approximately, and log the measured recall at the start")
 }

@@ -1,4 +1,4 @@
-package main
+package commands
 
 import (
 	"errors"
@@ -8,13 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/recommender/serving"
 )
 
-func newEmbed() *cobra.Command {
-	o := recommend.EmbedOptions{Program: version}
+func newEmbed(env cli.Env) *cobra.Command {
+	o := recommend.EmbedOptions{Program: env.Version}
 	var jsonFile string
 	cmd := &cobra.Command{
 		Use:   "embed",
@@ -30,14 +31,14 @@ the files have the same bytes as after an uninterrupted run with --full.`,
 			"  ringleader embed run --data shop --out s3://bucket/vectors --as-of 2026-03-01\n" +
 			"  ringleader embed new-run --data shop --out vectors --full",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			show, stop := showStages(cmd)
-			report, err := recommend.Embed(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)
+			show, stop := cli.ShowStages(cmd)
+			report, err := recommend.Embed(cmd.Context(), *env.Opener, o, cmd.ErrOrStderr(), show)
 			stop()
 			err = errors.Join(err, show.Done())
 			if err != nil {
-				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
+				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
-			return writeResult(cmd, jsonFile, report, func(w io.Writer) error { return printEmbeddings(w, o.Out, report) })
+			return cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error { return printEmbeddings(w, o.Out, report) })
 		},
 	}
 	addCheckpointFlags(cmd, &o.Checkpoint, &o.Data)
@@ -46,14 +47,14 @@ the files have the same bytes as after an uninterrupted run with --full.`,
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
 	f.BoolVar(&o.Full, "full", false, "compute all embeddings again; needed for a new model, and for a data set with less than half of the users")
 	addTowersFlag(cmd, &o.TowersOnly)
-	addProgramsFlag(cmd)
+	cli.AddProgramsFlag(cmd, env.Opener)
 	f.StringVar(&o.From, "from", "", "URL: earlier embeddings of the same model (default: --out)")
 	f.StringVar(&o.Part, "part", "", "I/N: compute only part I of N of the users, from 0; the part that ends last completes the files (default: all users)")
 	f.IntVar(&o.PartUsers, "part-users", serving.PartUsers, "N: users in a file; an interrupted run loses at most one file")
-	addCacheFlag(cmd)
-	addDeviceFlags(cmd, &o.Device)
+	addCacheFlag(cmd, env)
+	cli.AddDeviceFlags(cmd, &o.Device)
 	f.IntVar(&o.Threads, "threads", 0, "N: threads that compute (default: one for each CPU)")
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	return cmd
 }
 

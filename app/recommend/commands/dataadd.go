@@ -1,4 +1,4 @@
-package main
+package commands
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -16,7 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
-func dataAdd() *cobra.Command {
+func dataAdd(env cli.Env) *cobra.Command {
 	var asJSON bool
 	var o importer.AddOptions
 	var sqlFile string
@@ -56,30 +57,30 @@ out of all later sources.`,
 			"  ringleader data add shop-0302 --retire-items sold-out.txt --erase-users closed.txt --out shop-new",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := completeOptions(cmd, &o.Options, args[1:], sqlFile); err != nil {
+			if err := completeOptions(cmd, env, &o.Options, args[1:], sqlFile); err != nil {
 				return err
 			}
-			old, err := opener.Stores.OpenStore(cmd.Context(), args[0])
+			old, err := env.Opener.Stores.OpenStore(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			defer old.Close()
-			before, err := opener.ReadDataMeta(cmd.Context(), args[0])
+			before, err := env.Opener.ReadDataMeta(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			if hasTables := before.Ranking != nil && before.Ranking.Tables != nil; o.Requests == "" && o.DailyRequests == "" && !hasTables {
-				noteUnused(cmd, "without --requests or --daily-requests", "labels", "numbers", "categories", "request-id", "request-shift", "rank-cut", "rank-until")
+				cli.NoteUnused(cmd, "without --requests or --daily-requests", "labels", "numbers", "categories", "request-id", "request-shift", "rank-cut", "rank-until")
 			}
 			add := func(folder, name string) (dataset.Meta, error) {
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
-				o.Cache = opener.DataCache()
+				o.Cache = env.Opener.DataCache()
 				return recommend.AddDays(cmd.Context(), old, o, device, cmd.ErrOrStderr())
 			}
-			meta, err := writeData(cmd, o.Out, add)
+			meta, err := writeData(cmd, env, o.Out, add)
 			if err != nil {
-				meta, err = confirmRepeat(cmd, o.Out, &before, add, err)
+				meta, err = confirmRepeat(cmd, env, o.Out, &before, add, err)
 			}
 			if err != nil {
 				return open.WithStoreCode(err)
@@ -104,18 +105,18 @@ out of all later sources.`,
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")
 	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs and --daily-requests (default: where DATA ends)")
 	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs and --daily-requests (required with them)")
-	addCacheFlag(cmd)
-	addDeviceFlags(cmd, &device)
-	return addJSONSwitch(cmd, &asJSON)
+	addCacheFlag(cmd, env)
+	cli.AddDeviceFlags(cmd, &device)
+	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
 // confirmRepeat lets a scheduler repeat a finished addition. It makes the data set again in a
 // temporary folder, and returns the refusal of the output unless that has the same one, intact.
 func confirmRepeat(
-	cmd *cobra.Command, out string, before *dataset.Meta, add func(folder, name string) (dataset.Meta, error), refusal error,
+	cmd *cobra.Command, env cli.Env, out string, before *dataset.Meta, add func(folder, name string) (dataset.Meta, error), refusal error,
 ) (dataset.Meta, error) {
 	ctx := cmd.Context()
-	there, err := opener.ReadDataMeta(ctx, out)
+	there, err := env.Opener.ReadDataMeta(ctx, out)
 	if err != nil || there.Origin != cmp.Or(before.Origin, before.Digest) {
 		return there, refusal
 	}
@@ -131,7 +132,7 @@ func confirmRepeat(
 	if !again.Repeats(&there) {
 		return there, fmt.Errorf("%w; its data set differs from the result of this command", refusal)
 	}
-	store, err := opener.Stores.OpenStore(ctx, out)
+	store, err := env.Opener.Stores.OpenStore(ctx, out)
 	if err != nil {
 		return there, err
 	}

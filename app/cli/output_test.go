@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"io"
@@ -14,7 +14,7 @@ func TestResultWithoutFile(t *testing.T) {
 	var out strings.Builder
 	cmd := &cobra.Command{}
 	cmd.SetOut(&out)
-	err := writeResult(cmd, filepath.Join(t.TempDir(), "missing", "x.json"), 1, func(w io.Writer) error {
+	err := WriteResult(cmd, filepath.Join(t.TempDir(), "missing", "x.json"), 1, func(w io.Writer) error {
 		_, err := io.WriteString(w, "Recall@10 0.2")
 		return err
 	})

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -14,16 +14,16 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
-// bufferedOutput collects text that will be written to a target.
-type bufferedOutput struct {
+// BufferedOutput collects text that will be written to a target.
+type BufferedOutput struct {
 	bytes.Buffer
-	target io.Writer
+	Target io.Writer
 }
 
-// terminalWidth returns the columns of the terminal behind w, or 0 if w is no terminal.
-func terminalWidth(w io.Writer) int {
-	if buffer, ok := w.(*bufferedOutput); ok {
-		w = buffer.target
+// TerminalWidth returns the columns of the terminal behind w, or 0 if w is no terminal.
+func TerminalWidth(w io.Writer) int {
+	if buffer, ok := w.(*BufferedOutput); ok {
+		w = buffer.Target
 	}
 	if f, ok := printable.Unwrap(w).(interface{ Fd() uintptr }); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
@@ -35,9 +35,9 @@ func terminalWidth(w io.Writer) int {
 
 const columnGap = 2
 
-// printFolded prints rows of equal length as a table. Columns beyond the width continue in further
+// PrintFolded prints rows of equal length as a table. Columns beyond the width continue in further
 // tables, which repeat the first column. The width 0 is no limit.
-func printFolded(w io.Writer, rows [][]string, width int) error {
+func PrintFolded(w io.Writer, rows [][]string, width int) error {
 	widths := measureColumns(rows)
 	t := tabwriter.NewWriter(w, 0, 4, columnGap, ' ', 0)
 	for from, to := 1, 1; from < len(widths); from = to {

@@ -1,16 +1,17 @@
-package main
+package jobinit
 
 import (
 	_ "embed"
 	"fmt"
 	"math"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
-//go:embed jobinitranker.yaml
+//go:embed ranker.yaml
 var rankerJobText string
 
 // A ranker makes only two passes over its data, so it needs small steps to get enough updates. A
@@ -49,7 +50,7 @@ func formatRankerJob(data, device string, r *dataset.Ranking) ([]byte, error) {
 		step := job.What{Shards: outline.Shards, UsersPerShard: outline.RequestsPerShard}
 		outline.EvaluateEvery = dataset.CountEpochSteps(step, r.TrainRequests)
 	}
-	return fillJobTemplate(rankerJobText, outline, data)
+	return cli.FillJobTemplate(rankerJobText, outline, data)
 }
 
 // sizeStep chooses the requests of a step, and divides them among as many shards as possible. A

@@ -1,4 +1,4 @@
-package main
+package commands
 
 import (
 	"errors"
@@ -8,11 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/recommender/serving"
 )
 
-func newRecommend() *cobra.Command {
+func newRecommend(env cli.Env) *cobra.Command {
 	var o recommend.RecommendOptions
 	var jsonFile string
 	cmd := &cobra.Command{
@@ -29,18 +30,18 @@ model, data set or choice of flags need a new folder.`,
 			"  ringleader recommend run --ranker ranking-run --data shop --out s3://bucket/lists/2026-03-01",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Models.TowersOnly {
-				noteUnused(cmd, "with --towers-only", "score")
+				cli.NoteUnused(cmd, "with --towers-only", "score")
 			}
 			if o.Models.Ranker == "" {
-				noteUnused(cmd, "without --ranker", "clock")
+				cli.NoteUnused(cmd, "without --ranker", "clock")
 			}
-			show, stop := showStages(cmd)
-			report, err := recommend.Recommend(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)
+			show, stop := cli.ShowStages(cmd)
+			report, err := recommend.Recommend(cmd.Context(), *env.Opener, o, cmd.ErrOrStderr(), show)
 			stop()
 			if err = errors.Join(err, show.Done()); err != nil {
-				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
+				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
-			return writeResult(cmd, jsonFile, report, func(w io.Writer) error { return printLists(w, report) })
+			return cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error { return printLists(w, report) })
 		},
 	}
 	addCheckpointFlags(cmd, &o.Models.Checkpoint, &o.Models.Data)
@@ -57,14 +58,14 @@ model, data set or choice of flags need a new folder.`,
 	f.StringVar(&o.Models.AsOf, "as-of", "end", "TIME: use actions up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
 	addTowersFlag(cmd, &o.Models.TowersOnly)
 	addScoreFlag(cmd, &o.Models.Score)
-	addProgramsFlag(cmd)
+	cli.AddProgramsFlag(cmd, env.Opener)
 	addSearchFlags(cmd, &o.Models)
 	f.StringVar(&o.Part, "part", "", "I/N: write only part I of N of the users, from 0; the part that ends last writes _SUCCESS (default: all users)")
 	f.IntVar(&o.PartUsers, "part-users", serving.PartUsers, "N: users in a file; an interrupted run loses at most one file")
-	addCacheFlag(cmd)
-	addDeviceFlags(cmd, &o.Models.Device)
+	addCacheFlag(cmd, env)
+	cli.AddDeviceFlags(cmd, &o.Models.Device)
 	f.IntVar(&o.Models.Device.Lanes, "lanes", 0, "N: groups of users to compute at the same time (default: one for each CPU; 1 on a GPU)")
-	addJSONFlag(cmd, &jsonFile)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	return cmd
 }
 

@@ -1,4 +1,4 @@
-package main
+package commands
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
@@ -16,7 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
-func newEvaluate() *cobra.Command {
+func newEvaluate(env cli.Env) *cobra.Command {
 	var o recommend.EvaluateOptions
 	var checkpoint, jsonFile, htmlFile string
 	var staleness []string
@@ -64,29 +65,29 @@ first have a label, such as a click, beside popularity.`,
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--k %d: want 1 to %d", o.K, evaluation.MaxK))
 			}
 			if o.TowersOnly {
-				noteUnused(cmd, "with --towers-only", "terms-before-cut", "score")
+				cli.NoteUnused(cmd, "with --towers-only", "terms-before-cut", "score")
 			}
-			c, err := opener.Stores.LoadCheckpointWithJob(cmd.Context(), checkpoint, cmd.ErrOrStderr())
+			c, err := env.Opener.Stores.LoadCheckpointWithJob(cmd.Context(), checkpoint, cmd.ErrOrStderr())
 			if err == nil {
-				err = opener.CheckModel(c)
+				err = env.Opener.CheckModel(c)
 			}
 			if err != nil {
 				err = fmt.Errorf("--checkpoint %s: %w", checkpoint, err)
-				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
+				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if c.Job.What.Task == recspec.TaskRank {
-				return evaluateRanker(cmd, c, o, jsonFile, htmlFile)
+				return evaluateRanker(cmd, env, c, o, jsonFile, htmlFile)
 			}
-			_, stop := showStages(cmd)
-			report, err := recommend.Evaluate(cmd.Context(), opener, c, o, cmd.ErrOrStderr())
+			_, stop := cli.ShowStages(cmd)
+			report, err := recommend.Evaluate(cmd.Context(), *env.Opener, c, o, cmd.ErrOrStderr())
 			stop()
 			if err != nil {
-				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
+				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if htmlFile != "" {
 				err = writeHTML(htmlFile, report)
 			}
-			return errors.Join(err, writeResult(cmd, jsonFile, report, func(w io.Writer) error { return printEvaluation(w, report) }))
+			return errors.Join(err, cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error { return printEvaluation(w, report) }))
 		},
 	}
 	addCheckpointFlags(cmd, &checkpoint, &o.Data)
@@ -99,10 +100,10 @@ first have a label, such as a click, beside popularity.`,
 	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "rank with the terms, and choose their weights on the window before the cut")
 	addScoreFlag(cmd, &o.Score)
 	f.BoolVar(&o.CountAllUsers, "count-all-users", false, "let popularity, item-kNN and EASE count the held-out users' actions before the cut too, as the learned score does")
-	addCacheFlag(cmd)
-	addDeviceFlags(cmd, &o.Device)
-	addProgramsFlag(cmd)
-	addJSONFlag(cmd, &jsonFile)
+	addCacheFlag(cmd, env)
+	cli.AddDeviceFlags(cmd, &o.Device)
+	cli.AddProgramsFlag(cmd, env.Opener)
+	cli.AddJSONFlag(cmd, &jsonFile)
 	f.StringVar(&htmlFile, "html", "", "FILE: write the report with plots to this file")
 	return cmd
 }
@@ -117,16 +118,16 @@ func printEvaluation(w io.Writer, r *evaluation.Report) error {
 }
 
 // evaluateRanker prints how a ranking model sorts the items that were shown to users.
-func evaluateRanker(cmd *cobra.Command, c *open.Checkpoint, o recommend.EvaluateOptions, jsonFile, htmlFile string) error {
+func evaluateRanker(cmd *cobra.Command, env cli.Env, c *open.Checkpoint, o recommend.EvaluateOptions, jsonFile, htmlFile string) error {
 	if htmlFile != "" {
 		return exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}
-	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut", "score", "count-all-users", "k")
-	report, err := recommend.EvaluateRankerOn(cmd.Context(), opener, o.Device, c, o.Data, cmd.ErrOrStderr())
+	cli.NoteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut", "score", "count-all-users", "k")
+	report, err := recommend.EvaluateRankerOn(cmd.Context(), *env.Opener, o.Device, c, o.Data, cmd.ErrOrStderr())
 	if err != nil {
-		return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
+		return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 	}
-	return printReport(cmd, jsonFile, report)
+	return cli.PrintReport(cmd, jsonFile, report)
 }
 
 func writeHTML(file string, report *evaluation.Report) error {

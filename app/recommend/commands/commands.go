@@ -1,0 +1,28 @@
+// Package commands is the command line of the built-in recommender: data and its subcommands,
+// evaluate, embed, recommend, serve and checkpoint choose-terms. A command here has its flags and
+// its help, and prints its result; packages recommend and importer do the work.
+//
+// New lists the commands. Package cli describes the rules that all of them follow.
+package commands
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/app/cli"
+)
+
+// Set has the recommender's commands, by their place among those of the program.
+type Set struct {
+	Data       *cobra.Command   // data, with its subcommands
+	Models     []*cobra.Command // the commands that use a trained model
+	Checkpoint []*cobra.Command // subcommands of checkpoint
+}
+
+// New returns the commands, in the order in which the help lists them.
+func New(env cli.Env) Set {
+	return Set{
+		Data:       newData(env),
+		Models:     []*cobra.Command{newEvaluate(env), newEmbed(env), newRecommend(env), newServe(env)},
+		Checkpoint: []*cobra.Command{checkpointChooseTerms(env)},
+	}
+}
