@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/coordinator/release"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -27,7 +28,8 @@ type Coordinator struct {
 	// KeepEndedSeconds is its --keep-ended. It is missing without the flag, and for earlier
 	// versions.
 	KeepEndedSeconds int64 `json:"keep_ended_s,omitempty"`
-	// Differences names the cluster-wide flags in which it differs from the leader, for people.
+	// Differences names the cluster-wide flags in which it differs from the leader, or says that
+	// its version is too old, for people.
 	Differences string `json:"differences,omitempty"`
 	// LostLog says that it has an empty directory, and the address of a voter that had a log.
 	LostLog bool `json:"lost_log,omitempty"`
@@ -93,6 +95,9 @@ func separateReplaced(all []client.Description) (rest []client.Description, repl
 
 // describeDifferences compares a coordinator with the leader, or else with the first that answers.
 func describeDifferences(all []client.Description, own client.Description) string {
+	if err := release.CheckCoordinator(own.Address, own.Cluster.LogVersion); err != nil {
+		return err.Error()
+	}
 	i := slices.IndexFunc(all, func(d client.Description) bool { return d.Err == nil && d.Cluster.LeaderId == d.Cluster.SelfId })
 	if i < 0 {
 		i = slices.IndexFunc(all, func(d client.Description) bool { return d.Err == nil })

@@ -98,12 +98,13 @@ func (j *watchedJob) await(what string, ok func() bool) {
 	}
 }
 
-// awaitSteps waits until these members have made some steps, and the history has a note.
+// awaitSteps waits until these members, in the order of their names, have made some steps, and the
+// history has a note.
 func (j *watchedJob) awaitSteps(members, note string) {
 	j.head.Helper()
 	j.await(members+" train", func() bool {
 		n := len(j.Generations)
-		return n > 0 && strings.Join(j.Generations[n-1].Members, " ") == members &&
+		return n > 0 && strings.Join(slices.Sorted(slices.Values(j.Generations[n-1].Members)), " ") == members &&
 			j.Step > j.Generations[n-1].FirstStep+2 && strings.Contains(fmt.Sprint(j.Events), note)
 	})
 }
