@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -37,7 +38,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 			if err != nil {
 				return err
 			}
-			store, _, err := run.opener.OpenRun(cmd.Context(), run.url)
+			store, _, err := run.opener.Stores.OpenRun(cmd.Context(), run.url)
 			if err != nil {
 				return err
 			}
@@ -49,7 +50,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 			printLine := chooseLineFormat(cmd.OutOrStdout(), asJSON)
 			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
 			if !allRuns {
-				reader.Run = run.opener.Names().FindLogged(cmd.Context(), run.newRequest())
+				reader.Run = run.opener.Stores.Names().FindLogged(cmd.Context(), run.newRequest())
 			}
 			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }
 			err = runlog.Follow(cmd.Context(), readNew, hasEnded, func(lines []runlog.Line) error {
@@ -81,7 +82,7 @@ generation. With --follow, the job's step and loss go to standard error.`,
 // chooseLineFormat returns a function that prints a line of a log.
 func chooseLineFormat(w io.Writer, asJSON bool) func(runlog.Line) error {
 	format := runlog.Line.String
-	if terminalWidth(w) > 0 {
+	if cli.TerminalWidth(w) > 0 {
 		format = runlog.Line.Brief
 	}
 	return func(l runlog.Line) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -31,7 +32,7 @@ const baselineRow = "base"
 // completeRankerRows adds to the rows a to e what only a ranker's report has: the baseline, each
 // row's increase over it, and the work that a request gives to the GPU.
 func (o *PlacementOptions) completeRankerRows(ctx context.Context, r *PlacementReport, bodies [][][]byte) error {
-	c, err := o.Opener.LoadCheckpointWithJob(ctx, o.Ranker, io.Discard)
+	c, err := o.Opener.Stores.LoadCheckpointWithJob(ctx, o.Ranker, io.Discard)
 	if err != nil {
 		return err
 	}
@@ -65,7 +66,7 @@ func (o *PlacementOptions) measureBaseline(
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, temp.Remove()) }()
-	spec.What.Ranker.Tower = job.TowerNone
+	spec.What.Ranker.Tower = recspec.TowerNone
 	if err := o.writeUntrainedRanker(ctx, temp.Path, spec); err != nil {
 		return nil, err
 	}
@@ -92,7 +93,7 @@ func (o *PlacementOptions) writeUntrainedRanker(ctx context.Context, dir string,
 	if err != nil {
 		return err
 	}
-	store, err := o.Opener.OpenStore(ctx, dir)
+	store, err := o.Opener.Stores.OpenStore(ctx, dir)
 	if err != nil {
 		return err
 	}
@@ -185,7 +186,7 @@ func (o *PlacementOptions) countRows(ctx context.Context, what job.What, rows []
 }
 
 // makeBlankRequest returns a request whose values are all 0. Counts depend only on its sizes.
-func makeBlankRequest(meta dataset.Meta, ranker job.Ranker, actions, candidates int) *dataset.RequestBatch {
+func makeBlankRequest(meta dataset.Meta, ranker recspec.Ranker, actions, candidates int) *dataset.RequestBatch {
 	actions = min(actions, ranker.Past)
 	numbers, categories := meta.Ranking.Features.CountFeatures()
 	user, _, _ := meta.Ranking.FindUser(ranker.User)

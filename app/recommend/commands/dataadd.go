@@ -1,0 +1,145 @@
+package commands
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/app/cli"
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/scratch"
+	"github.com/ringleader-dev/ringleader/worker/device/devices"
+)
+
+func dataAdd(env cli.Env) *cobra.Command {
+	var asJSON bool
+	var o importer.AddOptions
+	var sqlFile string
+	var device devices.DeviceOptions
+	cmd := &cobra.Command{
+		Use:   "add DATA [SOURCE...] --out NEW",
+		Short: "Create a data set from an existing one and a new day of actions",
+		Long: `
+Existing items keep their vectors, and new items are placed in the same space. A model
+trained on DATA can therefore read NEW, or be fine-tuned on it with --start-from. A
+fresh import would compute different vectors. DATA is not modified.
+
+The command reads each SOURCE with the options that the import has stored. A flag
+overrides the stored option from now on. Data sets from earlier versions or from "data
+complete" store no options, so repeat the import's flags.
+
+Rows that are already in DATA count once, and late rows are inserted in time order. The
+cut of NEW is where its traffic ends, so a job trains on everything. A SOURCE without rows is a
+day without actions.
+
+With --daily-logs, NEW records which logs it has, so the next call makes up for a night
+that was missed or a log that came late.
+
+--requests and --daily-requests add impressions for a ranker, with the labels and the
+features of the data set. With "--rank-cut end", rankers train on all of them from now
+on. Otherwise the ranker's evaluation keeps its length, and moves to the last days.
+
+With --items or --vectors, all items of that file enter the catalogue, and can be
+recommended before their first action.
+
+--retire-items, --restore-items and --erase-users each read a text file with one id on
+each line, and need no SOURCE. A retired item appears in no list until it is restored,
+but stays in the users' histories. An erased user's rows are removed, and are also left
+out of all later sources.`,
+		Example: "  ringleader data add shop-0301 day.csv --out shop-0302\n" +
+			"  ringleader data add shop-0301 day.csv --items products.csv --keep-days 365 --out shop-0302\n" +
+			"  ringleader data add shop-0302 --retire-items sold-out.txt --erase-users closed.txt --out shop-new",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := completeOptions(cmd, env, &o.Options, args[1:], sqlFile); err != nil {
+				return err
+			}
+			old, err := env.Opener.Stores.OpenStore(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			defer old.Close()
+			before, err := env.Opener.ReadDataMeta(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if hasTables := before.Ranking != nil && before.Ranking.Tables != nil; o.Requests == "" && o.DailyRequests == "" && !hasTables {
+				cli.NoteUnused(cmd, "without --requests or --daily-requests", "labels", "numbers", "categories", "request-id", "request-shift", "rank-cut", "rank-until")
+			}
+			add := func(folder, name string) (dataset.Meta, error) {
+				o := o
+				o.Out, o.Name = folder, cmp.Or(o.Name, name)
+				o.Cache = env.Opener.DataCache()
+				return recommend.AddDays(cmd.Context(), old, o, device, cmd.ErrOrStderr())
+			}
+			meta, err := writeData(cmd, env, o.Out, add)
+			if err != nil {
+				meta, err = confirmRepeat(cmd, env, o.Out, &before, add, err)
+			}
+			if err != nil {
+				return open.WithStoreCode(err)
+			}
+			return printMeta(cmd, asJSON, o.Out, meta)
+		},
+	}
+	addLogFlags(cmd, &o.Options, &sqlFile)
+	f := cmd.Flags()
+	f.Float64Var(&o.KeepDays, "keep-days", 0, "N: drop the actions that are N days older than the last one; 0 keeps all (default: 0)")
+	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC (default: the last action, or --eval-days before it)")
+	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated")
+	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until N users have chosen it; 0 takes all items (default: as in the import)")
+	f.BoolVar(&o.RoundVectors, "round-vectors", false, "from now on, round the vectors of new items to half precision, so that the data set keeps that precision")
+	f.StringVar(&o.RetireItems, "retire-items", "", "FILE: ids of items that must no longer be recommended")
+	f.StringVar(&o.RestoreItems, "restore-items", "", "FILE: ids of retired items that may be recommended again")
+	f.StringVar(&o.EraseUsers, "erase-users", "", "FILE: ids of users whose rows are removed, now and from later sources")
+	f.StringVar(&o.DailyLogs, "daily-logs", "", "DIR: add the logs in this folder that DATA lacks; their names begin with a date, as in 2025-04-21.csv")
+	addRequestFlags(cmd, &o.Options)
+	f.StringVar(&o.DailyRequests, "daily-requests", "", "DIR: as --daily-logs, for impressions")
+	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time, or end to train on all of them from now on")
+	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")
+	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs and --daily-requests (default: where DATA ends)")
+	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs and --daily-requests (required with them)")
+	addCacheFlag(cmd, env)
+	cli.AddDeviceFlags(cmd, &device)
+	return cli.AddJSONSwitch(cmd, &asJSON)
+}
+
+// confirmRepeat lets a scheduler repeat a finished addition. It makes the data set again in a
+// temporary folder, and returns the refusal of the output unless that has the same one, intact.
+func confirmRepeat(
+	cmd *cobra.Command, env cli.Env, out string, before *dataset.Meta, add func(folder, name string) (dataset.Meta, error), refusal error,
+) (dataset.Meta, error) {
+	ctx := cmd.Context()
+	there, err := env.Opener.ReadDataMeta(ctx, out)
+	if err != nil || there.Origin != cmp.Or(before.Origin, before.Digest) {
+		return there, refusal
+	}
+	temp, err := scratch.CreateTemp("ringleader-import-")
+	if err != nil {
+		return there, errors.Join(refusal, err)
+	}
+	defer temp.Remove()
+	again, err := add(filepath.Join(temp.Path, "data"), there.Name)
+	if err != nil {
+		return there, refusal
+	}
+	if !again.Repeats(&there) {
+		return there, fmt.Errorf("%w; its data set differs from the result of this command", refusal)
+	}
+	store, err := env.Opener.Stores.OpenStore(ctx, out)
+	if err != nil {
+		return there, err
+	}
+	defer store.Close()
+	if problems := dataset.Check(ctx, store); len(problems) > 0 {
+		return there, fmt.Errorf("%w; its data set is damaged: %w", refusal, problems[0])
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s has this data set already\n", out)
+	return there, nil
+}
