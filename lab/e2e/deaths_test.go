@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // signallingProgram sends a signal to processes of its own run, as the file "order" beside it says.

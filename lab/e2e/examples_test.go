@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 var wholeExamples = flag.Bool("whole-examples", false, "train each program in examples/ to its end")

@@ -15,8 +15,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // explanation is the JSON of runs explain. A number is a float64, or a string such as "NaN".

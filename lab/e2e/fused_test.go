@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // spoilKernels makes the first worker that loads the program replace a word in its PTX. The words

@@ -18,8 +18,8 @@ import (
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 var keepSeed = flag.Uint64("keep.seed", 1, "chooses the operations of TestOnlyWhatAJobWroteIsRemoved")

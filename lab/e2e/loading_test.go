@@ -16,8 +16,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/hostmemory"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // countedProgram records each of its loadings. A test adds the lines that it is about.

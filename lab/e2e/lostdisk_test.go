@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

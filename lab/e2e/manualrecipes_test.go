@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 const (

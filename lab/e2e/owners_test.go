@@ -12,10 +12,10 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/project"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // TestBenchRecovery: a job survives each kind of fault, and the report has the times of the fault.

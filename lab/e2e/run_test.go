@@ -17,9 +17,9 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 var allScripts = flag.Bool("scripts", false, "run the longer tests of ringleader run: make test-trainers")

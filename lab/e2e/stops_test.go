@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	runner "github.com/ringleader-dev/ringleader/cluster/local"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // lab/e2e/fates has the whole table of phases and events, on fake time. Here each phase meets a

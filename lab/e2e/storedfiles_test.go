@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // studyProgram uses each of studyTree. No first gradient shows an edit of its configuration. A

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // strictBlocks is the number of convolutions in testdata/layers.py.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // witness is a program that says what it can import. As a job, it compares that with its config.

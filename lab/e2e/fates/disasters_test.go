@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

@@ -12,15 +12,15 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker"
 )
 
 var cutEvery = flag.Int("cut-every", 0, "TestEveryCut cuts each link at every n-th write; 0 skips the test")
 
-// chooseFirstCut returns the first write of a search. Neighbouring searches cut at different writes.
+// chooseFirstCut returns the first write of a search. Each search begins at a different one.
 func chooseFirstCut(search int) int { return (search + sample.Seed()) % *cutEvery }
 
 // cutJob is short, since the search trains it thousands of times.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // recorded lists the versions whose archives TestRecord has written.
@@ -115,7 +115,7 @@ func (s *site) verifyRuns(r *record) {
 	}
 }
 
-// openCluster restores the backup, starts a coordinator on the recorded log, and checks its answers.
+// openCluster restores the backup, and checks the answers of a coordinator on the recorded log.
 func (s *site) openCluster(r *record) {
 	s.runCommand("coordinator restore backup --data-dir restored")
 	s.startCoordinator()

@@ -17,8 +17,8 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/s3/miniotest"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/testkit/sample"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 var sequences = flag.Uint64("sequences", 2, "number of sequences that TestRulesOfRuns draws")
