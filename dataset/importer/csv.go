@@ -20,6 +20,10 @@ var separatorLine = regexp.MustCompile(`(?i)^"?sep=(.)"?\r?\n`)
 // csvArguments returns the arguments of DuckDB's read_csv for a file. The columns come from the
 // first line, and all of them are text. So a value in one row cannot change how others are read.
 func (db *database) csvArguments(ctx context.Context, f *sourceFile, user arguments) (arguments, error) {
+	if f.copy != "" { // its lines end with LF, whatever the original has
+		user = maps.Clone(user)
+		delete(user, "new_line")
+	}
 	all := arguments{"hive_types_autocast": "false", "compression": quoteText(f.compression)}
 	if !user.has("ignore_errors") {
 		all["store_rejects"] = "true"

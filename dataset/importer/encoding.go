@@ -18,11 +18,14 @@ import (
 // adviseEncoding has the encodings in which Excel saves CSV files.
 const adviseEncoding = "encoding='windows-1252' (Excel in Western Europe and America; windows-1250 in Central Europe, windows-1251 for Cyrillic)"
 
+// otherSpellings turns the spellings of DuckDB and Python into those of the web.
+var otherSpellings = strings.NewReplacer("latin-1", "latin1", "latin_1", "latin1", "_", "-")
+
 // findEncoding returns the encoding that the arguments of the option csv name. It returns nil for
-// UTF-8. The names are those of the web's Encoding Standard, and DuckDB's latin-1.
+// UTF-8. The names are those of the web's Encoding Standard.
 func (o *Options) findEncoding(csv arguments) (encoding.Encoding, error) {
 	name := cmp.Or(csv.textOf("encoding"), "utf-8")
-	found, err := htmlindex.Get(strings.Replace(strings.ToLower(name), "latin-1", "latin1", 1))
+	found, err := htmlindex.Get(otherSpellings.Replace(strings.ToLower(name)))
 	if err != nil {
 		found = o.storedEncodings[name]
 	}
@@ -41,6 +44,11 @@ func (f *sourceFile) hasZeroByte() bool {
 	return bytes.IndexByte(firstLines(f.head, nil), 0) >= 0
 }
 
+func isUTF16(e encoding.Encoding) bool {
+	name, _ := htmlindex.Name(e) // empty if the web lacks the encoding
+	return strings.HasPrefix(name, "utf-16")
+}
+
 // encodingOf returns the encoding of a text, or nil if DuckDB can read the text as it is. The named
 // encoding is only for texts that have no byte order mark of UTF-16 and are not in UTF-8, because
 // the files of an import may come from different programs.
@@ -50,6 +58,8 @@ func encodingOf(ctx context.Context, f *sourceFile, named encoding.Encoding) (en
 		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM), nil
 	case named == nil || f.hasZeroByte():
 		return named, nil
+	case isUTF16(named):
+		return nil, nil // the first line break would have a zero byte
 	}
 	text, _, err := openText(ctx, f.path)
 	if err != nil {

@@ -3,6 +3,7 @@
 package importer_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -32,6 +33,8 @@ func TestUTF16WithoutMarkNeedsItsName(t *testing.T) {
 			_, err := importer.Import(t.Context(), options(encode(log), items, csv))
 			wantError(t, err, "for UTF-16 without a byte order mark, use the option csv with encoding=")
 		}
+		_, err := importer.Import(t.Context(), options(encode(log), items+"99,caf\xe9\n", "encoding='"+name+"'"))
+		wantError(t, err, "encoding='windows-1252'")
 		for _, items := range []string{items, encode(items)} {
 			if got := imported(t, options(encode(log), items, "encoding='"+name+"'")).Meta(); got.Digest != want {
 				t.Errorf("%s with the items %q gives another data set: %q", name, items, got.Import)
@@ -44,11 +47,25 @@ func TestSkippedFirstLineOfJSON(t *testing.T) {
 	t.Parallel()
 	lines := plainRows(`{"user":%d,"time":%d,"item":%d,"kind":"buy"}`+"\n", 0, 100)
 	want := imported(t, plainOptions(t, lines)).Meta().Digest
-	for _, broken := range []string{`{"user":1,"ti`, `{"user":1`, `3,"kind":"buy"}`} {
+	for _, broken := range []string{`{"user":1,"ti`, `{"user":1`, `3,"kind":"buy"}`, "# an export\n# of today"} {
 		o := plainOptions(t, "")
 		o.Sources, o.SkipBad = []string{put(t, "log.jsonl", broken+"\n"+lines)}, true
-		if got := imported(t, o).Meta(); got.Digest != want || !strings.Contains(strings.Join(got.Import, "\n"), "left out: 1 ") {
+		if got := imported(t, o).Meta(); got.Digest != want || !strings.Contains(strings.Join(got.Import, "\n"), fmt.Sprintf("left out: %d ", 1+strings.Count(broken, "\n"))) {
 			t.Errorf("after %s: %q", broken, got.Import)
+		}
+	}
+}
+
+// Excel ends rows with CR LF, and breaks lines within a cell with LF.
+func TestNamedLineEndsWithBreaksInCells(t *testing.T) {
+	t.Parallel()
+	const header = "user,time,item,kind,note"
+	want := imported(t, plainOptions(t, header+"\n"+plainRows("%d,%d,%d,buy,one\n", 0, 100))).Meta().Digest
+	for _, csv := range []string{"", `new_line='\r\n'`, "encoding='utf_8'"} {
+		o := plainOptions(t, header+"\r\n"+plainRows("%d,%d,%d,buy,\"one\ntwo\"\r\n", 0, 100))
+		o.CSV = csv
+		if got := imported(t, o).Meta(); got.Digest != want {
+			t.Errorf("csv %q gives another data set: %q", csv, got.Import)
 		}
 	}
 }

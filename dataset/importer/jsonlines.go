@@ -30,7 +30,7 @@ func hasObjectPerLine(head []byte) bool {
 		return false
 	}
 	second, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte("\n"))
-	return len(second) == 0 || json.Valid(first) || json.Valid(second)
+	return !bytes.HasPrefix(first, []byte("{")) || len(second) == 0 || json.Valid(first) || json.Valid(second)
 }
 
 var gluedObjects = regexp.MustCompile(`\}[ \t]*\{`)

@@ -1,6 +1,9 @@
 package importer
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestStoredEncodingsKeepTheirNames(t *testing.T) {
 	// The byte 0x80 in each encoding. UTF-8 needs no decoder.
@@ -23,8 +26,9 @@ func TestStoredEncodingsKeepTheirNames(t *testing.T) {
 				t.Errorf("%s: %q, %v; want %q", name, got, err, want)
 			}
 		}
-		if err := (&Options{CSV: csv}).checkTexts(); err == nil {
-			t.Errorf("a new import accepts %s", csv)
+		// Python's spellings of the web's names remain valid for a new import.
+		if err := (&Options{CSV: csv}).checkTexts(); (err == nil) != slices.Contains([]string{"UTF_8", "latin_1", "windows_1251"}, name) {
+			t.Errorf("a new import with %s: %v", csv, err)
 		}
 	}
 }
