@@ -149,6 +149,12 @@ def choose_callbacks(unsupported: Unsupported, callbacks: list[Any], base: type)
                     f"trainer has a {kind.__name__}, which the job does not call: it has its own "
                     "checkpoints and shows its own progress"
                 )
+        elif namesake := find_namesake(kind):
+            unsupported.notes.append(
+                f"trainer has a {kind.__name__}, which the job does not call, because "
+                f"{namesake.__module__}.{namesake.__name__} is named like a callback of Lightning "
+                "that only shows or saves; to have it called, rename that class"
+            )
         else:
             unsupported.mute_waived(callback, base, ())
             chosen.append(callback)
@@ -162,6 +168,15 @@ def is_library_class(kind: type) -> bool:
 def name_library_classes(callback: object) -> set[str]:
     """Returns the names of a callback's classes that are Lightning's own."""
     return {kind.__name__ for kind in type(callback).__mro__ if is_library_class(kind)}
+
+
+def find_namesake(kind: type) -> type | None:
+    """Returns a base class that only has the name of one of SHOWING.
+
+    Version 0.13 skips such a callback, and a job must get the same weights on its workers.
+    """
+    bases = (base for base in kind.__mro__ if "lightning" in base.__module__.partition(".")[0])
+    return next((base for base in bases if base.__name__ in SHOWING), None)
 
 
 def note_savers(savers: list[ModelCheckpoint], best: dict[str, str] | None) -> list[str]:
