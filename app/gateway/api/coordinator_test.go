@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/coordinator/release"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -24,5 +25,18 @@ func TestReplacedCoordinatorsAreNamed(t *testing.T) {
 	}
 	if c := replaced[0]; c.Address != "b:1" || c.State != "unknown" || !c.OtherCluster || !strings.Contains(c.Error, "different cluster than c:1") {
 		t.Errorf("%+v", c)
+	}
+}
+
+func TestOldCoordinatorIsNamed(t *testing.T) {
+	all := []client.Description{
+		{Address: "a:1", Cluster: &rpcpb.ClusterResponse{SelfId: "a", LeaderId: "a", LogVersion: release.Oldest.LogVersion()}},
+		{Address: "b:1", Cluster: &rpcpb.ClusterResponse{SelfId: "b", LogVersion: release.Oldest.LogVersion() - 1}},
+	}
+	if text := describeDifferences(all, all[0]); text != "" {
+		t.Errorf("the oldest supported release: %s", text)
+	}
+	if text, want := describeDifferences(all, all[1]), "has version "+(release.Oldest-1).String(); !strings.Contains(text, want) {
+		t.Errorf("the release before it: %q, expected %q", text, want)
 	}
 }

@@ -144,9 +144,6 @@ func joinerHangs(c *cluster) *rpcpb.JobInfo {
 	ws := c.startWorkers([]string{"w0", "w1"}, 2, 5)
 	j := c.submitJob(2)
 	c.waitAtStep(2, ws...)
-	if _, err := c.net.Listen("w2:1"); err != nil { // accepts no connection
-		c.Fatal(err)
-	}
 	c.startGhost("w2", false)
 	c.resumeWithJoiner(2, 5, ws...)
 	return c.expectQuickRegroup(j)
