@@ -57,6 +57,7 @@ class Result(NamedTuple):
     seed: str
     every: str  # the suite has drawn one of this many cases
     seconds: int = 0
+    processor_seconds: int = 0  # unlike seconds, these hardly depend on what else runs
 
 
 def read_output(*command: str, folder: Path = Path()) -> str:
@@ -247,7 +248,10 @@ def run_suite(suite: str) -> None:
         environment |= {"SAMPLE_SEED": seed, "SAMPLE_EVERY": every, "LEDGERS": str(ledgers / key)}
         outcome = "passed" if run_make(suite, tree, environment) else "FAILED"
 
-    result = Result(outcome, key, seed, every, round(time.monotonic() - began))
+    seconds, used = round(time.monotonic() - began), os.times()
+    result = Result(
+        outcome, key, seed, every, seconds, round(used.children_user + used.children_system)
+    )
     if outcome == "passed":
         write_result(PASSES / key, result)
         if subject and every == "1":
@@ -260,11 +264,13 @@ def sum_up(suites: list[str]) -> bool:
         suite: read_result(RECORDS / f"{suite}.json") or Result("unfinished", "", "", "")
         for suite in suites
     }
-    print(f"{'suite':18}{'seconds':>8}{'SAMPLE_SEED':>13}{'SAMPLE_EVERY':>14}  result")
+    print(f"{'suite':18}{'seconds':>8}{'CPU':>7}{'SAMPLE_SEED':>13}{'SAMPLE_EVERY':>14}  result")
     for suite, r in results.items():
         remark = f": see {RECORDS}/{suite}.log" if r.outcome == "FAILED" else ""
-        print(f"{suite:18}{r.seconds:8}{r.seed:>13}{r.every:>14}  {r.outcome}{remark}")
-    print(f"{'all':18}{sum(r.seconds for r in results.values()):8}")
+        times = f"{r.seconds:8}{r.processor_seconds:7}"
+        print(f"{suite:18}{times}{r.seed:>13}{r.every:>14}  {r.outcome}{remark}")
+    seconds = sum(r.seconds for r in results.values())
+    print(f"{'all':18}{seconds:8}{sum(r.processor_seconds for r in results.values()):7}")
     return all(r.outcome == "passed" for r in results.values())
 
 
