@@ -7,7 +7,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
@@ -185,11 +184,6 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 	options.User, options.Sandbox, options.Device = o.ProgramUser, o.Sandbox, o.ProgramDevice
 	options.Environment, options.Environments, options.EnvironmentsSize = o.Environment, o.Environments, o.EnvironmentsSize
 	return options
-}
-
-// embedderOpener is an opened program, or the source of a job with one.
-type embedderOpener interface {
-	NewEmbedder(ctx context.Context, params []checkpoints.Tensor) (*program.Embedder, error)
 }
 
 // programModel implements training.Trainable for a program that is closed again.

@@ -148,7 +148,8 @@ def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dic
 
 def compare_search() -> str:
     """Times the exact search of scoring.BenchmarkSearch, and FAISS's of the same size."""
-    command = ["go", "test", "-vet=off", "-run=^$", "-bench=Search", "-benchtime=100x", "./recommender/scoring"]
+    flags = ["-vet=off", "-run=^$", "-bench=Search", "-benchtime=100x"]
+    command = ["go", "test", *flags, "./recommender/scoring"]
     ours = float(
         re.findall(r"([\d.]+) cpu-ms/user", subprocess.check_output(command, text=True))[0]
     )

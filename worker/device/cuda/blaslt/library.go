@@ -8,7 +8,6 @@ package blaslt
 import "C"
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
@@ -22,20 +21,6 @@ type Library struct {
 	handle unsafe.Pointer
 
 	hasSplitDefect bool // see AvoidSplitDefect
-}
-
-// Open loads the first installed version that gives a handle for the current context. The error
-// has a reason for each file.
-func Open() (*Library, error) {
-	var whyNot []string
-	for file := range searchFiles {
-		l, err := OpenFile(file)
-		if err == nil {
-			return l, nil
-		}
-		whyNot = append(whyNot, err.Error())
-	}
-	return nil, errors.New(strings.Join(whyNot, "; ") + "; found no other in site-packages")
 }
 
 // OpenFile loads one library for the GPU whose context is current. If the file is missing, the
