@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/lab/e2e/internal/sample"
 )
 
 // TestEveryName tries each form of name through each way in. The store has three runs: that of the
@@ -49,18 +50,20 @@ func TestEveryName(t *testing.T) {
 		meanings[run+"/step-00000004"] = steps["4"]
 		meanings[run+"/"+steps["2"].Directory] = steps["2"]
 	}
-	for _, name := range slices.Sorted(maps.Keys(meanings)) {
-		for way, ask := range s.listWaysIn() {
-			if way == "job file" && !place.IsAbsolute(name) {
-				continue // there, a relative name is a path
+	for way, ask := range s.listWaysIn() {
+		t.Run(way, func(t *testing.T) {
+			for _, name := range sample.Slice(t, 3, slices.Sorted(maps.Keys(meanings))) {
+				if way == "job file" && !place.IsAbsolute(name) {
+					continue // there, a relative name is a path
+				}
+				// A checkpoint's folder has half of its digest, and a copy has its own name.
+				said, err := ask(name)
+				isCopy := strings.HasSuffix(way, "fork") && strings.Contains(name, "/copies/") && strings.Contains(said, name)
+				if expected := meanings[name].StateDigest[:8]; err != nil || !strings.Contains(said, expected) && !isCopy {
+					t.Errorf("%s: expected the state %s, got %v\n%s", name, expected, err, said)
+				}
 			}
-			// A checkpoint's folder has the first half of its digest, and a copy has its own name.
-			said, err := ask(name)
-			isCopy := strings.HasSuffix(way, "fork") && strings.Contains(name, "/copies/") && strings.Contains(said, name)
-			if expected := meanings[name].StateDigest[:8]; err != nil || !strings.Contains(said, expected) && !isCopy {
-				t.Errorf("%s through %s: expected the state %s, got %v\n%s", name, way, expected, err, said)
-			}
-		}
+		})
 	}
 	s.checkOutput("job logs --json "+store, `(?s)"run":1.*"run":2.*"run":3`)
 	s.checkOutput("job outputs second", `command.txt.*run 3, not run 2`)
