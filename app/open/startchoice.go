@@ -25,7 +25,7 @@ import (
 type Starter struct {
 	Opener Opener
 	JobOptions
-	// Predecessors are those of History that the job's directory and store do not show.
+	// Predecessors adds to the earlier programs that the job's directory and store show.
 	Predecessors []job.Program
 }
 

@@ -18,11 +18,11 @@ import (
 // adviseEncoding has the encodings in which Excel saves CSV files.
 const adviseEncoding = "encoding='windows-1252' (Excel in Western Europe and America; windows-1250 in Central Europe, windows-1251 for Cyrillic)"
 
-// otherSpellings turns the spellings of DuckDB and Python into those of the web.
+// otherSpellings respells an encoding's name from DuckDB or Python as the web does.
 var otherSpellings = strings.NewReplacer("latin-1", "latin1", "latin_1", "latin1", "_", "-")
 
 // findEncoding returns the encoding that the arguments of the option csv name. It returns nil for
-// UTF-8. The names are those of the web's Encoding Standard.
+// UTF-8. The web's Encoding Standard defines the names.
 func (o *Options) findEncoding(csv arguments) (encoding.Encoding, error) {
 	name := cmp.Or(csv.textOf("encoding"), "utf-8")
 	found, err := htmlindex.Get(otherSpellings.Replace(strings.ToLower(name)))

@@ -11,7 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/cli"
 )
 
-// Set has the recommender's commands, by their place among those of the program.
+// Set has the recommender's commands, grouped by where the program adds them.
 type Set struct {
 	Data       *cobra.Command   // data, with its subcommands
 	Models     []*cobra.Command // the commands that use a trained model
