@@ -14,18 +14,16 @@
 //	item_recent.safetensors       optional, tensor "vectors", items x 3; see Vectors.Recent
 //	growth/                       optional, what later days need; see Growth, Listing and Erased
 //	leave_one_out/sequences/      optional, the users with their targets; see OpenWithTargets
-//	requests/part-*.parquet       optional, one row per ranking request: user, time_ms, chunk, and
-//	                              the lists item, surface, labels, counters, user_vectors; in
-//	                              version 4 also request, and the lists numbers and categories
+//	requests/days/DATE/           optional, a day's impressions, counts and user vectors; see Archive
 //	requests/NAME.safetensors     optional, item vectors that belong to the user vectors NAME
 //	requests/NAME.model           optional, the model that computes these vectors
-//	requests/tables/              version 4, the users and items of a ranker; see RankerTables
-//	requests/outside/             version 4, requests that only feed the counters
+//	requests/tables/              optional, the users and items of a ranker; see RankerTables
 //
 // Users are in the order of the MD5 of their ids, across all files (see Meta.HashUser). The first
 // ones are held out from training. The others are divided into shards of neighbours, so that a
-// worker reads only the files that have the users of its shards. Requests have the same order. Seal
-// completes a folder that has the other files.
+// worker reads only the files that have the users of its shards. Each day's impressions have the
+// same order; package impressions reads and writes them. Seal completes a folder that has the other
+// files.
 //
 // The cut and the hold-out are stored in the data set, and a job cannot change them. They determine
 // which users train, and which actions only the evaluation sees.
@@ -46,7 +44,7 @@ type Source interface {
 
 // Meta is dataset.json.
 type Meta struct {
-	Version int    `json:"version"` // 2, 3 with LeaveOneOut, or 4 with RankerTables
+	Version int    `json:"version"` // 2, 3 with LeaveOneOut, or 5 with Ranking
 	Name    string `json:"name"`
 	Digest  string `json:"digest"` // content digest: see ComputeDigest
 	// digest of the data set of version 1 from which Upgrade made this one, or empty

@@ -7,6 +7,8 @@ import (
 	"math"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/table"
 )
 
 // maxProblems limits the lists of errors in a data set.
@@ -27,9 +29,9 @@ func readSequences(ctx context.Context, src Source, f File, m *Meta) (s *sequenc
 		s.time, s.item, s.action = make([]int64, 0, n), make([]int32, 0, n), make([]int32, 0, n)
 	}
 	columns := s.actionColumns(m)
-	starts := make([]rowStarts, len(columns))
+	starts := make([]table.RowStarts, len(columns))
 	for i, c := range columns {
-		if starts[i], err = t.readColumn(ctx, s.withUserInErrors(c)); err != nil {
+		if starts[i], err = t.ReadColumn(ctx, s.withUserInErrors(c)); err != nil {
 			return nil, []error{err}
 		}
 	}
@@ -50,8 +52,8 @@ func readSequences(ctx context.Context, src Source, f File, m *Meta) (s *sequenc
 }
 
 // readUsers reads the ids of the users.
-func (s *sequences) readUsers(ctx context.Context, t *table, m *Meta) error {
-	users, err := t.readColumn(ctx, column{"user", plainColumn, textKind, func(_ int, v *parquet.Value) error {
+func (s *sequences) readUsers(ctx context.Context, t *table.Table, m *Meta) error {
+	users, err := t.ReadColumn(ctx, table.Column{Name: "user", Kinds: table.Text, Put: func(_ int, v *parquet.Value) error {
 		s.id = append(s.id, v.ByteArray()...)
 		s.idOffset, s.hash = append(s.idOffset, int64(len(s.id))), append(s.hash, m.HashUser(string(v.ByteArray())))
 		return nil
@@ -59,34 +61,34 @@ func (s *sequences) readUsers(ctx context.Context, t *table, m *Meta) error {
 	if err != nil {
 		return err
 	}
-	for row := range users.rows() {
-		if users.length(row) == 0 {
-			return fmt.Errorf("%s: column %q: row %d has no user", t.name, "user", row)
+	for row := range users.Rows() {
+		if users.Length(row) == 0 {
+			return fmt.Errorf("%s: column %q: row %d has no user", t.Name, "user", row)
 		}
 	}
 	return nil
 }
 
 // actionColumns returns the lists that have a value for each action. The first one has the times.
-func (s *sequences) actionColumns(m *Meta) []column {
-	columns := []column{
-		{"time_ms", listColumn, int64Kind, putInt64(&s.time)},
-		{"item", listColumn, indexKinds, putIndex(&s.item, m.Items, "items")},
-		{"action", listColumn, indexKinds, putIndex(&s.action, len(m.Types), "action types")},
+func (s *sequences) actionColumns(m *Meta) []table.Column {
+	columns := []table.Column{
+		table.ListOf("time_ms", table.Int64, table.PutInt64(&s.time)),
+		table.ListOf("item", table.Index, table.PutIndex(&s.item, m.Items, "items")),
+		table.ListOf("action", table.Index, table.PutIndex(&s.action, len(m.Types), "action types")),
 	}
 	if n := len(m.Surfaces); n > 0 {
-		columns = append(columns, column{"surface", listColumn, indexKinds, putIndex(&s.surface, n, "surfaces")})
+		columns = append(columns, table.ListOf("surface", table.Index, table.PutIndex(&s.surface, n, "surfaces")))
 	}
 	if m.Durations {
-		columns = append(columns, column{"duration", listColumn, floatKinds, s.putDuration})
+		columns = append(columns, table.ListOf("duration", table.Float, s.putDuration))
 	}
 	return columns
 }
 
 // withUserInErrors returns the column with a function whose errors name the user of the row.
-func (s *sequences) withUserInErrors(c column) column {
-	put := c.put
-	c.put = func(row int, v *parquet.Value) error {
+func (s *sequences) withUserInErrors(c table.Column) table.Column {
+	put := c.Put
+	c.Put = func(row int, v *parquet.Value) error {
 		err := put(row, v)
 		if err != nil && row < len(s.hash) {
 			return fmt.Errorf("user %q: %w", s.userID(row), err)
@@ -94,28 +96,6 @@ func (s *sequences) withUserInErrors(c column) column {
 		return err
 	}
 	return c
-}
-
-func putInt64(to *[]int64) putFunc {
-	return func(_ int, v *parquet.Value) error {
-		*to = append(*to, v.Int64())
-		return nil
-	}
-}
-
-// putIndex stores numbers from 0 to n-1. what names the things that they count.
-func putIndex(to *[]int32, n int, what string) putFunc {
-	return func(_ int, v *parquet.Value) error {
-		x := v.Int64()
-		if v.Kind() == parquet.Int32 {
-			x = int64(v.Int32())
-		}
-		if x < 0 || x >= int64(n) {
-			return fmt.Errorf("value %d: want 0 to %d, because %s has %d %s", x, n-1, MetaName, n, what)
-		}
-		*to = append(*to, int32(x))
-		return nil
-	}
 }
 
 func (s *sequences) putDuration(_ int, v *parquet.Value) error {
@@ -131,15 +111,15 @@ func (s *sequences) putDuration(_ int, v *parquet.Value) error {
 }
 
 // checkLengths checks that all lists of user u are as long as the list of times.
-func checkLengths(columns []column, starts []rowStarts, u int, id string) error {
-	times := starts[0].length(u)
+func checkLengths(columns []table.Column, starts []table.RowStarts, u int, id string) error {
+	times := starts[0].Length(u)
 	for i, c := range columns {
-		switch n := starts[i].length(u); {
+		switch n := starts[i].Length(u); {
 		case n == times:
 		case times == 0:
-			return fmt.Errorf("user %q without time: time_ms is empty, %s has %d values", id, c.name, n)
+			return fmt.Errorf("user %q without time: time_ms is empty, %s has %d values", id, c.Name, n)
 		default:
-			return fmt.Errorf("user %q: time_ms has %d values, %s has %d", id, times, c.name, n)
+			return fmt.Errorf("user %q: time_ms has %d values, %s has %d", id, times, c.Name, n)
 		}
 	}
 	return nil

@@ -80,7 +80,7 @@ func (d *Dataset) VectorsAt(ms int64) Vectors {
 	}
 	degrees := NewDegrees(m.Items, m.Positive, ms)
 	for u := m.HeldoutUsers; u < m.Users; u++ {
-		q := d.Whole().userActions(u)
+		q := d.Whole().Actions(u)
 		degrees.Add(&q)
 	}
 	v.Recent = degrees.Columns(m.Fitted, m.VectorDim)

@@ -26,7 +26,7 @@ type Stats struct {
 func (d *Dataset) Stats() Stats {
 	s := Stats{ByType: make([]int64, len(d.meta.Types)), Lengths: make([]int, 0, d.meta.Users)}
 	for u := range d.meta.Users {
-		q := d.userActions(u)
+		q := d.Actions(u)
 		n, end := d.meta.EvalRange(&q)
 		for i, a := range q.Action {
 			s.ByType[a]++
@@ -74,17 +74,17 @@ func (d *Dataset) Describe() string {
 		line("late", "%d more actions are on items outside the catalogue", g.LateActions)
 	}
 	line("actions", "%d, %s", m.Actions, s.describeTypes(m))
-	line("time", "%s to %s", formatTime(m.FirstMS), formatTime(m.LastMS))
+	line("time", "%s to %s", FormatTime(m.FirstMS), FormatTime(m.LastMS))
 	if !m.HasLeaveOneOut() {
-		line("cut", "%s: %d actions up to it, %d positives after", formatTime(m.CutMS), s.BeforeCut, s.PosAfterCut)
-		line("evaluation", "%g days, to %s: %d targets of held-out users", m.EvalDays, formatTime(m.EvalEndMS()), s.Targets)
+		line("cut", "%s: %d actions up to it, %d positives after", FormatTime(m.CutMS), s.BeforeCut, s.PosAfterCut)
+		line("evaluation", "%g days, to %s: %d targets of held-out users", m.EvalDays, FormatTime(m.EvalEndMS()), s.Targets)
 	}
 	line("length", "p10 %d, median %d, p90 %d, p99 %d, longest %d", s.lengthQuantile(.1), s.lengthQuantile(.5), s.lengthQuantile(.9), s.lengthQuantile(.99), s.lengthQuantile(1))
 	line("ties", "%.1f %% of the actions have the same time as another action of the user", 100*float64(s.Tied)/float64(m.Actions))
 	line("columns", "surface: %s; duration: %s", listNames(m.Surfaces), yesNo(m.Durations))
 	if r := m.Ranking; r != nil {
 		line("requests", "%d with %d impressions: %d for training from %s, the others up to %s; evaluation to %s",
-			r.Requests, r.Impressions, r.TrainRequests, formatTime(m.WindowStartMS()), formatTime(r.CutMS), formatTime(r.UntilMS))
+			r.Requests, r.Impressions, r.TrainRequests, FormatTime(m.WindowStartMS()), FormatTime(r.CutMS), FormatTime(r.UntilMS))
 		if t := r.Tables; t != nil {
 			line("ranker", "also knows %d visitors and %d items outside the catalogue; %d more impressions only feed its counters",
 				t.Visitors, t.Items-m.Items, t.Outside.Impressions)
@@ -99,6 +99,12 @@ func (d *Dataset) Describe() string {
 			}
 			line("numbers", "%s", listNames(numbers))
 			line("categories", "%s", listNames(categories))
+		}
+		if a := r.Archive; a != nil {
+			if a.Position != "" {
+				line("position", "%s", a.Position)
+			}
+			line("days", "%d with impressions; the counters end at %s", len(a.Days), FormatTime(a.CountedUntilMS))
 		}
 		line("labels", "%s", strings.Join(r.Labels, ", "))
 		line("counters", "%s", strings.Join(r.Counters, ", "))
@@ -129,7 +135,8 @@ func (s *Stats) describeTypes(m *Meta) string {
 // lengthQuantile returns a quantile of the lengths, by the nearest rank.
 func (s *Stats) lengthQuantile(p float64) int { return s.Lengths[int(p*float64(len(s.Lengths)-1)+.5)] }
 
-func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05") }
+// FormatTime writes unix milliseconds for people, in UTC.
+func FormatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05") }
 
 // listNames returns names for people.
 func listNames(names []string) string { return cmp.Or(strings.Join(names, ", "), "none") }

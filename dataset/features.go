@@ -12,14 +12,12 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
-// Encoding says how a ranker reads a shop's own features, such as a price or a device. The first
-// impressions of a data set determine it, and later days keep it, so that every ranker of the data
-// set can read them.
+// FeatureEncoding says how a ranker reads a shop's own features, such as a price or a device. It is
+// fitted on the impressions on which the ranker trains.
 //
-// A data set stores a number as it is, with NaN for a missing one, and a category as its row. The
-// ranker expands the numbers with WriteRamps, and looks the rows up in one table of embeddings, see
-// RowOffsets. A nil Encoding has no features.
-type Encoding struct {
+// The ranker expands the numbers with WriteRamps. It turns each category into a row, and looks the
+// rows up in one table of embeddings, see RowOffsets. A nil FeatureEncoding has no features.
+type FeatureEncoding struct {
 	Numbers    []NumberFeature   `json:"numbers,omitempty"`
 	Categories []CategoryFeature `json:"categories,omitempty"`
 }
@@ -53,7 +51,7 @@ type CategoryFeature struct {
 const MaxFeatures = 1000
 
 // CountFeatures returns how many numbers and categories an impression has.
-func (e *Encoding) CountFeatures() (numbers, categories int) {
+func (e *FeatureEncoding) CountFeatures() (numbers, categories int) {
 	if e == nil {
 		return 0, 0
 	}
@@ -61,7 +59,7 @@ func (e *Encoding) CountFeatures() (numbers, categories int) {
 }
 
 // ListFeatures returns the numbers, and then the categories.
-func (e *Encoding) ListFeatures() (all []Feature) {
+func (e *FeatureEncoding) ListFeatures() (all []Feature) {
 	if e == nil {
 		return nil
 	}
@@ -74,8 +72,16 @@ func (e *Encoding) ListFeatures() (all []Feature) {
 	return all
 }
 
+// ListNames returns the names of ListFeatures.
+func (e *FeatureEncoding) ListNames() (names []string) {
+	for _, f := range e.ListFeatures() {
+		names = append(names, f.Name)
+	}
+	return names
+}
+
 // CountRamps returns how many values WriteRamps writes for an impression.
-func (e *Encoding) CountRamps() (n int) {
+func (e *FeatureEncoding) CountRamps() (n int) {
 	if e == nil {
 		return 0
 	}
@@ -89,11 +95,11 @@ func (e *Encoding) CountRamps() (n int) {
 // writes the ramps, and then a flag that is 1 if the number is missing. A ramp rises from -0.5 at
 // its lower edge to 0.5 at its upper edge, and is flat outside, so no outlier can make it large.
 // The ramps of a missing number are 0.
-func (e *Encoding) WriteRamps(out, numbers []float32) {
+func (e *FeatureEncoding) WriteRamps(out, numbers []float32) {
 	for i, x := range numbers {
 		edges := e.Numbers[i].Edges
 		flag := max(len(edges)-1, 0)
-		if isMissingNumber(x) || len(edges) == 0 {
+		if IsMissingNumber(x) || len(edges) == 0 {
 			clear(out[:flag])
 			out[flag] = 1
 			out = out[flag+1:]
@@ -129,7 +135,7 @@ func writeRampsOf(ramps []float32, x float32, edges []float32) {
 
 // RowOffsets returns where the rows of each category begin in one table for all of them, and then
 // the number of all rows.
-func (e *Encoding) RowOffsets() []int32 {
+func (e *FeatureEncoding) RowOffsets() []int32 {
 	offsets := []int32{0}
 	if e == nil {
 		return offsets
@@ -140,7 +146,8 @@ func (e *Encoding) RowOffsets() []int32 {
 	return offsets
 }
 
-// FindRow returns the row of a value, as a log or a client writes it.
+// FindRow returns the row of a value, as a log or a client writes it. Values without a row of their
+// own get the last one.
 func (f *CategoryFeature) FindRow(value string) int32 {
 	row, found := slices.BinarySearch(f.Values, spelling.Category(value))
 	if !found {
@@ -152,10 +159,11 @@ func (f *CategoryFeature) FindRow(value string) int32 {
 // MissingNumber returns the value that stands for a missing number.
 func MissingNumber() float32 { return math.Float32frombits(0x7fc00000) }
 
-func isMissingNumber(x float32) bool { return math.IsNaN(float64(x)) }
+// IsMissingNumber tells whether a value stands for a missing number.
+func IsMissingNumber(x float32) bool { return math.IsNaN(float64(x)) }
 
 // fingerprint returns a short hash of the encoding, or "" without features.
-func (e *Encoding) fingerprint() string {
+func (e *FeatureEncoding) fingerprint() string {
 	if e == nil {
 		return ""
 	}
@@ -164,7 +172,7 @@ func (e *Encoding) fingerprint() string {
 	return hex.EncodeToString(sum[:contentBytes])
 }
 
-func (e *Encoding) validate() error {
+func (e *FeatureEncoding) validate() error {
 	if e == nil {
 		return nil
 	}

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/table"
 )
 
 // GrowthDir has the files that Growth lists.
@@ -150,7 +152,7 @@ func (d *Dataset) EachUserID(ctx context.Context, use func(id string) error) err
 			return err
 		}
 		put := func(_ int, v *parquet.Value) error { return use(string(v.ByteArray())) }
-		if _, err := t.readColumn(ctx, column{"user", plainColumn, textKind, put}); err != nil {
+		if _, err := t.ReadColumn(ctx, table.Column{Name: "user", Kinds: table.Text, Put: put}); err != nil {
 			return err
 		}
 	}
@@ -172,7 +174,7 @@ func eachUserOf(ctx context.Context, src Source, f File, m *Meta, use func(Seque
 
 // Items returns the catalogue, without vectors.
 func (d *Dataset) Items(ctx context.Context) ([]Item, error) {
-	if err := d.loadTexts(ctx); err != nil {
+	if err := d.LoadTexts(ctx); err != nil {
 		return nil, err
 	}
 	items := make([]Item, d.meta.Items)

@@ -85,10 +85,3 @@ func sampler(t *testing.T, d *Dataset, w job.What) *Sampler {
 	}
 	return s
 }
-
-// atomicPart returns the list of loaded files with one file of requests.
-func atomicPart(p *RequestPart) []atomic.Pointer[RequestPart] {
-	parts := make([]atomic.Pointer[RequestPart], 1)
-	parts[0].Store(p)
-	return parts
-}

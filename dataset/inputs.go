@@ -39,13 +39,27 @@ type RankerInputs struct {
 	// model made them.
 	UserSpace Space `json:"user_space,omitempty"`
 
-	// Only data sets of version 4 give the remaining fields. Features has the names of the shop's
-	// own features, and Encoding is a hash of how they are read.
-	Features    []string  `json:"features,omitempty"`
-	Encoding    string    `json:"encoding,omitempty"`
-	UnitVectors bool      `json:"unit_vectors,omitzero"`
-	Coverage    *Coverage `json:"coverage,omitempty"`
-	CutMS       int64     `json:"cut_ms,omitzero"` // the training has seen no request from then on
+	// Data sets give the next two fields since version 4.
+	UnitVectors bool  `json:"unit_vectors,omitzero"`
+	CutMS       int64 `json:"cut_ms,omitzero"` // the training has seen no request from then on
+
+	// Encoding is nil for a ranker that reads a data set as a release before 0.14 has encoded it.
+	// Its checkpoints have only the names of the features, a hash of their encoding, and the
+	// coverage. Ranking.FindEncoding knows both forms.
+	Encoding     *Encoding `json:"own_encoding,omitempty"`
+	Features     []string  `json:"features,omitempty"`
+	FeaturesHash string    `json:"encoding,omitempty"`
+	Coverage     *Coverage `json:"coverage,omitempty"`
+
+	ranking *Ranking // of the data set; nil in a checkpoint
+}
+
+// FindEncoding is Ranking.FindEncoding for the data set from which Dataset.Inputs has read in.
+func (in *RankerInputs) FindEncoding(trained *RankerInputs) (*Encoding, error) {
+	if in.ranking == nil {
+		return in.Encoding, nil
+	}
+	return in.ranking.FindEncoding(trained)
 }
 
 // ReadInputs is Open and Inputs, but fetches no item vectors if dataset.json has their fingerprint.
@@ -72,13 +86,13 @@ func (d *Dataset) Inputs(ctx context.Context, w job.What) (*Inputs, error) {
 		Types: m.Types, Surfaces: m.Surfaces, Durations: m.Durations,
 	}
 	if in.Space == "" { // an earlier version wrote the data set
-		if err := d.loadTexts(ctx); err != nil {
+		if err := d.LoadTexts(ctx); err != nil {
 			return nil, err
 		}
 		in.Space = newSpace(d.itemTexts(), d.Vectors())
 	}
 	if w.Model.ItemIDs {
-		if err := d.loadTexts(ctx); err != nil {
+		if err := d.LoadTexts(ctx); err != nil {
 			return nil, err
 		}
 		in.Catalogue = newCatalogue(d.itemTexts())
@@ -91,17 +105,15 @@ func (d *Dataset) Inputs(ctx context.Context, w job.What) (*Inputs, error) {
 		return nil, err
 	}
 	r := m.Ranking
-	in.Ranker = &RankerInputs{Labels: r.Labels, Counters: r.Counters, Surfaces: r.Surfaces, Interests: interests}
+	in.Ranker = &RankerInputs{Labels: r.Labels, Surfaces: r.Surfaces, Interests: interests, ranking: r}
 	if r.Tables != nil {
-		for _, f := range r.Features.ListFeatures() {
-			in.Ranker.Features = append(in.Ranker.Features, f.Name)
-		}
-		in.Ranker.Encoding = r.Features.fingerprint()
 		in.Ranker.UnitVectors = r.Tables.UnitVectors
-		in.Ranker.Coverage = r.Coverage
 		in.Ranker.CutMS = r.CutMS
 	}
-	if v, _, ok := r.FindUser(w.Ranker.User); ok && v.Items != nil {
+	if err := in.Ranker.setEncoding(w); err != nil {
+		return nil, err
+	}
+	if v, ok := r.FindUser(w.Ranker.User); ok && v.Items != nil {
 		items, err := d.SpaceVectors(ctx, v)
 		if err != nil {
 			return nil, err
@@ -110,6 +122,23 @@ func (d *Dataset) Inputs(ctx context.Context, w job.What) (*Inputs, error) {
 		in.Ranker.UserSpace = newSpace(d.ForRanker().itemTexts(), items)
 	}
 	return in, nil
+}
+
+// setEncoding records the encoding with which a job trains.
+func (in *RankerInputs) setEncoding(w job.What) error {
+	e, err := in.ranking.ChooseEncoding(w)
+	if err != nil {
+		return err
+	}
+	in.Counters = e.Counters
+	if in.ranking.Archive != nil || w.Ranker.Encoding != "" {
+		in.Encoding = e
+		return nil
+	}
+	in.Features = e.Features.ListNames()
+	in.FeaturesHash = e.Features.fingerprint()
+	in.Coverage = e.Coverage
+	return nil
 }
 
 // ParseInputs reads the inputs of a checkpoint's manifest. It returns nil for an empty text.

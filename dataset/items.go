@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/parquet-go/parquet-go"
-
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
@@ -65,8 +63,8 @@ func (d *Dataset) openItemMatrix(ctx context.Context) (*mapping, error) {
 	}}.open(ctx)
 }
 
-// loadTexts fetches, decodes and maps the texts of the items, if they are not loaded yet.
-func (d *Dataset) loadTexts(ctx context.Context) (err error) {
+// LoadTexts fetches, decodes and maps the texts of the items, if they are not loaded yet.
+func (d *Dataset) LoadTexts(ctx context.Context) (err error) {
 	d.loading.Lock()
 	defer d.loading.Unlock()
 	if d.texts != nil {
@@ -104,17 +102,17 @@ func readTexts(ctx context.Context, src Source, f File) (*texts, error) {
 	}
 	var columns [3][]string
 	for c, name := range itemColumns {
-		if c > 0 && !slices.Contains(t.fieldNames(), name) {
+		if c > 0 && !slices.Contains(t.FieldNames(), name) {
 			continue
 		}
-		if columns[c], err = t.readStrings(ctx, name); err != nil {
+		if columns[c], err = t.ReadStrings(ctx, name); err != nil {
 			return nil, err
 		}
 	}
 	out := &texts{offset: []int64{0}}
 	for i, id := range columns[0] {
 		if id == "" {
-			return nil, fmt.Errorf("%s: item %d has no id", t.name, i)
+			return nil, fmt.Errorf("%s: item %d has no id", t.Name, i)
 		}
 		for _, column := range columns {
 			if column != nil {
@@ -123,22 +121,6 @@ func readTexts(ctx context.Context, src Source, f File) (*texts, error) {
 			out.offset = append(out.offset, int64(len(out.bytes)))
 		}
 	}
-	return out, nil
-}
-
-// readStrings reads a column of texts. Nulls become empty strings.
-func (t *table) readStrings(ctx context.Context, name string) ([]string, error) {
-	var out []string
-	skipNulls := func(row int) { out = append(out, make([]string, row-len(out))...) }
-	starts, err := t.readColumn(ctx, column{name, plainColumn, textKind, func(row int, v *parquet.Value) error {
-		skipNulls(row)
-		out = append(out, string(v.ByteArray()))
-		return nil
-	}})
-	if err != nil {
-		return nil, err
-	}
-	skipNulls(starts.rows())
 	return out, nil
 }
 

@@ -28,8 +28,11 @@ func (m *Meta) layoutVersion() int {
 	if m.HasLeaveOneOut() {
 		return leaveOneOutVersion
 	}
+	if m.Ranking != nil && m.Ranking.Archive != nil {
+		return archiveVersion
+	}
 	if m.rankerTables() != nil {
-		return rankerVersion
+		return tablesVersion
 	}
 	return Version
 }
@@ -131,7 +134,7 @@ func (d *Dataset) OpenWithTargets(ctx context.Context) (*Dataset, error) {
 // files.
 func (d *Dataset) compareWithTargets(all *Dataset) error {
 	for u := range d.meta.Users {
-		trained, whole := d.userActions(u), all.userActions(u)
+		trained, whole := d.Actions(u), all.Actions(u)
 		n := d.meta.CountBeforeTargets(&whole)
 		if d.UserHash(u) != all.UserHash(u) || !slices.Equal(trained.Item, whole.Item[:n]) {
 			return fmt.Errorf("data set %s: user %q: want the actions of %s up to the second last positive",

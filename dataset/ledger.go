@@ -33,33 +33,11 @@ func (s *Sampler) LedgerOf(b *Batch) (sum uint64) {
 // Audit computes from the data what the ledger must be after a number of steps. It opens all
 // shards.
 func (s *Sampler) Audit(ctx context.Context, steps ringleader.Step) (uint64, error) {
-	return sumLedger(ctx, len(s.shards), steps, s.OpenShards, s.Ledger)
+	return SumLedger(ctx, len(s.shards), steps, s.OpenShards, s.Ledger)
 }
 
-// LedgerOf returns the number that the requests of a batch add to the ledger, see LedgerHash.
-func (s *RequestSampler) LedgerOf(b *RequestBatch) (sum uint64) {
-	for _, r := range b.Request {
-		sum += exact.LedgerHash(uint64(r), b.Step)
-	}
-	return sum
-}
-
-// Audit computes from the data what the ledger must be after a number of steps. It opens all
-// shards.
-func (s *RequestSampler) Audit(ctx context.Context, steps ringleader.Step) (ledger uint64, err error) {
-	return sumLedger(ctx, len(s.shards), steps, s.OpenShards, s.ledgerAt)
-}
-
-// ledgerAt returns the number that a shard adds to the ledger at a step.
-func (s *RequestSampler) ledgerAt(step ringleader.Step, shard ringleader.Shard) (sum uint64) {
-	for _, r := range s.requestsOf(step, shard) {
-		sum += exact.LedgerHash(uint64(r.Number()), step)
-	}
-	return sum
-}
-
-// sumLedger opens each shard, and adds its numbers of all steps.
-func sumLedger(
+// SumLedger opens each shard, and adds its numbers of all steps.
+func SumLedger(
 	ctx context.Context, shards int, steps ringleader.Step,
 	open func(context.Context, ...ringleader.Shard) error, number func(ringleader.Step, ringleader.Shard) uint64,
 ) (uint64, error) {

@@ -29,7 +29,7 @@ const (
 )
 
 // Version is the version of the layout that this package writes, except with Meta.LeaveOneOut or
-// RankerTables.
+// Meta.Ranking.
 const Version = 2
 
 // maxCount limits the numbers of users and items, whose indices are int32.
@@ -91,9 +91,9 @@ func ReadMeta(ctx context.Context, src Source) (Meta, error) {
 	if version, err := versionOf(text); err == nil && version == 1 {
 		return m, fmt.Errorf("%s has version 1, which an earlier version of ringleader wrote: "+
 			"run ringleader data upgrade %s --out NEW", MetaName, src.URL())
-	} else if err == nil && version > rankerVersion {
+	} else if err == nil && version > archiveVersion {
 		return m, fmt.Errorf("%s has version %d, which a newer version of ringleader wrote: "+
-			"this program reads versions %d to %d", MetaName, version, Version, rankerVersion)
+			"this program reads versions %d to %d", MetaName, version, Version, archiveVersion)
 	}
 	if err := strictjson.Decode(bytes.NewReader(text), &m); err != nil {
 		return m, fmt.Errorf("parse %s: %w", MetaName, err)
@@ -271,4 +271,13 @@ func (m *Meta) findFile(name string) File {
 		return m.Files[i]
 	}
 	return File{Name: name}
+}
+
+// FindNewVersion returns the data set's version if the release before this one cannot read it, and
+// otherwise 0.
+func (m *Meta) FindNewVersion() int {
+	if m.Version < archiveVersion {
+		return 0
+	}
+	return m.Version
 }

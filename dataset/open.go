@@ -38,14 +38,11 @@ type Dataset struct {
 	lacksEntries bool      // see LacksEntries
 	imported     *Imported // nil: no such record
 
-	requests []atomic.Pointer[RequestPart] // by file; nil before the file is loaded
-
 	rankersOnce sync.Once
 	rankers     *Dataset // see ForRanker; nil before its first call
 
-	// Only the result of ForRanker has these.
+	// Only the result of ForRanker has this.
 	unitVectors *mapping // see RankerTables.UnitVectors; nil before they are loaded
-	sampled     float64  // share of the users whose requests LoadShown loads; 0: all
 }
 
 // Open reads dataset.json and the vectors of the items. It keeps decoded files in cacheDir; the
@@ -67,9 +64,6 @@ func Open(ctx context.Context, src Source, cacheDir string) (*Dataset, error) {
 func openMeta(ctx context.Context, src Source, cacheDir string, meta Meta) (*Dataset, error) {
 	d := &Dataset{meta: meta, src: src, cacheDir: cacheDir}
 	d.setFiles(meta.sequenceFiles())
-	if meta.Ranking != nil {
-		d.requests = make([]atomic.Pointer[RequestPart], len(meta.Ranking.Files))
-	}
 	if err := d.readListing(ctx); err != nil {
 		return nil, fmt.Errorf("open data set %s: %w", src.URL(), err)
 	}
@@ -103,7 +97,7 @@ func OpenAll(ctx context.Context, src Source, cacheDir string) (*Dataset, error)
 
 // LoadAll loads the texts of the items and all users.
 func (d *Dataset) LoadAll(ctx context.Context) error {
-	if err := d.loadTexts(ctx); err != nil {
+	if err := d.LoadTexts(ctx); err != nil {
 		return fmt.Errorf("load data set %s: %w", d.src.URL(), err)
 	}
 	if d.meta.isRankers {
@@ -142,20 +136,13 @@ func (d *Dataset) Load(ctx context.Context, from, to int) error {
 	return nil
 }
 
-// unloadFiles unmaps the files of sequences and of requests, except those for whose users
-// first..end-1 keep is true. No other method may run at the same time.
+// unloadFiles unmaps the files of sequences, except those for whose users first..end-1 keep is
+// true. No other method may run at the same time.
 func (d *Dataset) unloadFiles(keep func(first, end int) bool) (err error) {
 	for i, f := range d.files {
 		if s := d.sequence[i].Load(); s != nil && !keep(d.first[i], d.first[i]+f.Users) {
 			d.sequence[i].Store(nil)
 			err = errors.Join(err, s.mapping.close())
-		}
-	}
-	for i := range d.requests {
-		p := d.requests[i].Load()
-		if p != nil && (len(p.User) == 0 || !keep(int(p.User[0]), int(p.User[len(p.User)-1])+1)) {
-			d.requests[i].Store(nil)
-			err = errors.Join(err, p.mapping.close())
 		}
 	}
 	return err
@@ -205,8 +192,8 @@ func (d *Dataset) User(i int) Sequence {
 	return f.user(u)
 }
 
-// userActions is like User, but without the id, which costs an allocation.
-func (d *Dataset) userActions(i int) Sequence {
+// Actions is like User, but without the id, which costs an allocation.
+func (d *Dataset) Actions(i int) Sequence {
 	f, u := d.find(i)
 	return f.actions(u)
 }

@@ -21,7 +21,7 @@ type visit struct{ user, end int32 }
 type shardOrder struct {
 	mu    sync.Mutex
 	users []int32 // that train; nil before the shard is open
-	epochOrder
+	EpochOrder
 	first  ringleader.Step // of the block; -1 without a block
 	visits []visit         // of the block, step by step
 	sizes  []sizedVisit
@@ -47,7 +47,7 @@ func (o *shardOrder) open(s *Sampler, from, to int) {
 
 // findEnds replaces ends by those at which a window of the user may end; see validEnds.
 func (s *Sampler) findEnds(ends []int32, user int) []int32 {
-	q := s.d.userActions(user)
+	q := s.d.Actions(user)
 	n := countUntil(q.TimeMS, s.d.meta.CutMS)
 	ends = validEnds(ends[:0], q.TimeMS[:n], q.Action[:n], s.d.meta.Positive, s.horizon)
 	if hours := s.w.Loss.PauseHours; hours > 0 {
@@ -85,11 +85,11 @@ func (s *Sampler) withVisits(step ringleader.Step, shard ringleader.Shard, use f
 		use(nil)
 		return
 	}
-	k := o.seekStep(&s.w, step, shard, len(o.users))
+	k := o.SeekStep(&s.w, step, shard, len(o.users))
 	from, until := findBlock(k, len(o.users), perStep)
 	if first := step - ringleader.Step(k-from); o.first != first {
 		o.first, o.sizes = first, o.sizes[:0]
-		for _, i := range o.perm[from*perStep : min(until*perStep, len(o.users))] {
+		for _, i := range o.Perm[from*perStep : min(until*perStep, len(o.users))] {
 			u := o.users[i]
 			end, tokens := o.drawWindow(s, u, s.d.UserHash(int(u)), o.epoch)
 			o.sizes = append(o.sizes, sizedVisit{visit{u, end}, tokens})

@@ -10,7 +10,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 )
@@ -37,32 +36,43 @@ type RankerTables struct {
 	LastMS          int64 `json:"last_ms"` // time of the last action
 	// UnitVectors says that the ranker scales each item vector to length 1.
 	UnitVectors      bool   `json:"unit_vectors,omitzero"`
-	HasUnchosenItems bool   `json:"has_unchosen_items,omitzero"` // see RankingSource
+	HasUnchosenItems bool   `json:"has_unchosen_items,omitzero"` // see TablesSource
 	Files            []File `json:"files"`                       // with names below tablesDir
 
 	LastShownMS int64 `json:"last_shown_ms"` // time of the newest request, also of those in Outside
 	// Outside has the requests before Ranking.StartMS and from Ranking.UntilMS on. They only feed
-	// the counters, and have neither counters nor user vectors themselves.
+	// the counters.
 	Outside OutsideRequests `json:"outside"`
 }
 
-// OutsideRequests lists the requests outside a ranker's window. Ranking explains the fields.
+// OutsideRequests counts the impressions outside a ranker's window. In version 4 it also lists their
+// files, which have neither counters nor user vectors.
 type OutsideRequests struct {
 	Impressions int64         `json:"impressions"`
 	Surfaces    []string      `json:"surfaces_vocabulary,omitempty"`
 	Files       []RequestFile `json:"files,omitempty"`
 }
 
-// rankerVersion is the version of data sets with RankerTables.
-const rankerVersion = 4
+// The versions of data sets with RankerTables, and of those that also have an Archive.
+const (
+	tablesVersion  = 4
+	archiveVersion = 5
+)
 
 // Places of the ranker's files.
 const (
-	tablesDir        = RequestsDir + "/tables"
-	outsideDir       = RequestsDir + "/outside"
-	visitorsDir      = "visitors"              // below tablesDir, with a SequencesDir of its own
-	itemFeaturesName = "item_features.parquet" // below tablesDir
+	tablesDir   = RequestsDir + "/tables"
+	visitorsDir = "visitors" // below tablesDir, with a SequencesDir of its own
 )
+
+// FormerItemFeaturesName is the file below the tables in which version 4 has the items' features.
+const FormerItemFeaturesName = "item_features.parquet"
+
+// FindFile returns the file of the tables that has a name, such as FormerItemFeaturesName.
+func (t *RankerTables) FindFile(name string) StoredFile {
+	f := (&Meta{Files: t.Files}).findFile(name)
+	return StoredFile{Name: tablesDir + "/" + name, Size: f.Size, SHA256: f.SHA256}
+}
 
 // rankerTables returns nil if the data set has none.
 func (m *Meta) rankerTables() *RankerTables {
@@ -105,7 +115,6 @@ func (d *Dataset) openRankerTables() *Dataset {
 		r.src = tablesSource{d.src}
 	}
 	r.setFiles(slices.DeleteFunc(slices.Clone(r.meta.Files), func(f File) bool { return f.Users == 0 }))
-	r.requests = make([]atomic.Pointer[RequestPart], len(r.meta.Ranking.Files))
 	return r
 }
 
@@ -120,24 +129,24 @@ func (s tablesSource) Open(ctx context.Context, name string) (io.ReadCloser, err
 	return s.Source.Open(ctx, name)
 }
 
-// userRange is the users from..to-1, of whom those before training are held out.
-type userRange struct{ from, training, to int }
+// UserRange is the users From..To-1, of whom those before Training are held out.
+type UserRange struct{ From, Training, To int }
 
-// listUserRanges returns the users of the data set and, for a ranker, then the visitors.
-func (m *Meta) listUserRanges() []userRange {
+// ListUserRanges returns the users of the data set and, for a ranker, then the visitors.
+func (m *Meta) ListUserRanges() []UserRange {
 	if !m.isRankers {
-		return []userRange{{0, m.HeldoutUsers, m.Users}}
+		return []UserRange{{0, m.HeldoutUsers, m.Users}}
 	}
 	t := m.Ranking.Tables
 	first := m.Users - t.Visitors
-	return []userRange{{0, m.HeldoutUsers, first}, {first, first + t.HeldoutVisitors, m.Users}}
+	return []UserRange{{0, m.HeldoutUsers, first}, {first, first + t.HeldoutVisitors, m.Users}}
 }
 
 // FindUser returns the number of the user with an id. All users must be loaded.
 func (d *Dataset) FindUser(id string) (user int, found bool) {
 	hash := d.meta.HashUser(id)
-	for _, r := range d.meta.listUserRanges() {
-		low, high := r.from, r.to
+	for _, r := range d.meta.ListUserRanges() {
+		low, high := r.From, r.To
 		for low < high {
 			user = (low + high) / 2
 			file, u := d.find(user)
@@ -217,18 +226,6 @@ func hasUsualLength(vector []float32) bool {
 	return length == 0 || length >= .5 && length <= 2
 }
 
-// listFiles returns the files with their names in the data set's folder.
-func (t *RankerTables) listFiles() (files []File) {
-	for _, f := range t.Files {
-		f.Name = tablesDir + "/" + f.Name
-		files = append(files, f)
-	}
-	for i := range t.Outside.Files {
-		files = append(files, t.Outside.Files[i].file())
-	}
-	return files
-}
-
 // validate checks the description alone. m describes the data set, not the ranker's tables.
 func (t *RankerTables) validate(m *Meta) error {
 	if t.HeldoutVisitors < 0 || t.HeldoutVisitors > t.Visitors || t.Visitors > maxCount-m.Users {
@@ -241,7 +238,7 @@ func (t *RankerTables) validate(m *Meta) error {
 	users := 0
 	for _, f := range t.Files {
 		isSequences := isSequenceFile(strings.TrimPrefix(f.Name, visitorsDir+"/"))
-		if !isSequences && !slices.Contains([]string{ItemsName, VectorsName, itemFeaturesName}, f.Name) {
+		if !isSequences && !slices.Contains([]string{ItemsName, VectorsName, FormerItemFeaturesName}, f.Name) {
 			return fmt.Errorf("files: %q: want a file of sequences or of items", f.Name)
 		}
 		if err := f.validate(); err != nil {
@@ -274,21 +271,6 @@ func checkRankerTables(ctx context.Context, src Source, m *Meta) error {
 		}
 		problems = append(problems, checkContent(f, s.describe(f)))
 	}
-	_, err := readItemFeatures(ctx, src, m)
-	problems = append(problems, err, checkItems(ctx, src, m))
-	problems = append(problems, m.withItemMatrix(ctx, src, VectorsName, m.VectorDim, "", func(Vectors) error { return nil }))
-	outside := m.describeBareRequests(m.Ranking.describeOutside())
-	for _, f := range outside.Ranking.Files {
-		_, err := readRequests(ctx, src, f, &outside)
-		problems = append(problems, err)
-	}
+	problems = append(problems, checkItems(ctx, src, m), m.withItemMatrix(ctx, src, VectorsName, m.VectorDim, "", func(Vectors) error { return nil }))
 	return errors.Join(problems...)
-}
-
-// describeOutside describes the requests outside the window as if they were all.
-func (r *Ranking) describeOutside() Ranking {
-	outside := *r
-	outside.Surfaces = r.Tables.Outside.Surfaces
-	outside.Files = r.Tables.Outside.Files
-	return outside
 }

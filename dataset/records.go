@@ -21,7 +21,7 @@ const (
 	RestoredName = "restored.json" // Restored
 	LogsName     = "logs.json"     // the daily logs that the importer has added
 	HashesName   = "hashes.json"   // content hashes of these logs, and of logs of impressions
-	rankingName  = "ranking.json"  // the Ranking of the kept requests
+	rankingName  = "ranking.json"  // see UseKeptRequests
 )
 
 // Imported says when the items without Listing.EnteredMS entered the catalogue.

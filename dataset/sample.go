@@ -37,16 +37,13 @@ func (d *Dataset) OpenSampleOfAll(ctx context.Context) (*Dataset, error) {
 // fit a model, but counts need the whole: most items have no action in the sample.
 func (d *Dataset) Whole() *Dataset { return cmp.Or(d.whole, d) }
 
-// OpenRequestSample opens the first users, with their ranking requests, as a separate data set. The
-// order of users is random. The caller closes the sample before d.
-func (d *Dataset) OpenRequestSample(ctx context.Context) (*Dataset, error) {
+// ReopenForRanker opens ForRanker once more, without users, so that it can load and unload them
+// independently of d. The caller closes it before d.
+func (d *Dataset) ReopenForRanker(ctx context.Context) (*Dataset, error) {
 	if d.meta.rankerTables() == nil {
-		return d.openFiles(ctx, func(first, _ int) bool { return first < sampleHeldout })
+		return openMeta(ctx, d.src, d.cacheDir, d.meta)
 	}
-	// The sample needs the same share of the users and of the visitors, who click far less.
-	sample := d.openRankerTables()
-	sample.sampled = min(1, sampleHeldout/float64(sample.meta.Users))
-	return sample, nil
+	return d.openRankerTables(), nil
 }
 
 func (d *Dataset) openSample(ctx context.Context, heldout, training int) (*Dataset, error) {

@@ -45,7 +45,7 @@ func (s *Sampler) OpenShards(ctx context.Context, shards ...ringleader.Shard) er
 // CloseOthers closes all shards but these, and unloads the users that only other shards need. No
 // other method may run at the same time.
 func (s *Sampler) CloseOthers(keep ...ringleader.Shard) error {
-	return closeShards(s.d, s.shards, keep)
+	return CloseShards(s.d, s.shards, keep)
 }
 
 // OpenAll opens all shards.
@@ -59,7 +59,7 @@ func (s *Sampler) OpenAll(ctx context.Context) error {
 }
 
 // Steps returns the number of steps of the job.
-func (s *Sampler) Steps() ringleader.Step { return countSteps(s.w, s.d.meta.TrainableUsers) }
+func (s *Sampler) Steps() ringleader.Step { return CountSteps(s.w, s.d.meta.TrainableUsers) }
 
 // Shards returns the number of shards.
 func (s *Sampler) Shards() int { return len(s.shards) }
@@ -80,7 +80,7 @@ func (s *Sampler) Batch(b *Batch, step ringleader.Step, shard ringleader.Shard) 
 // addWindow packs the window of a visit, the positives after it, and the items of all positives of
 // the user.
 func (s *Sampler) addWindow(b *Batch, v visit) {
-	q := s.d.userActions(int(v.user))
+	q := s.d.Actions(int(v.user))
 	n, end := countUntil(q.TimeMS, s.d.meta.CutMS), int(v.end)
 	first := max(0, end+1-s.w.Model.Window)
 	b.User = append(b.User, v.user)
@@ -144,7 +144,7 @@ func (s *Sampler) MeasureCrowded(shard ringleader.Shard) float64 {
 	var own []int32
 	crowded := 0.0
 	for _, u := range users {
-		q := s.d.userActions(int(u))
+		q := s.d.Actions(int(u))
 		own = s.d.meta.appendTrainableItems(own[:0], q.TimeMS, q.Item, q.Action)
 		slices.Sort(own)
 		masked := 0.0

@@ -166,7 +166,7 @@ func (m *Meta) summarizeSequences(ctx context.Context, dir string, s *survey) er
 	f := &s.found
 	m.Users, m.HeldoutUsers, m.TrainableUsers, m.Actions = f.Users, f.HeldoutUsers, f.TrainableUsers, f.Actions
 	m.Files, m.FirstMS, m.LastMS = f.Files, f.FirstMS, f.LastMS
-	return writeVectorsFile(filepath.Join(dir, PopularityName), s.popularityMatrix())
+	return WriteVectorsFile(filepath.Join(dir, PopularityName), s.popularityMatrix())
 }
 
 // describeSequenceFiles describes the files of sequences in the order of their users.

@@ -12,16 +12,16 @@ import (
 // shardUsers returns the users from..to-1 of a shard. The sizes of two shards differ by at most
 // one.
 func (m *Meta) shardUsers(shard, shards int) (from, to int) {
-	part := m.listShardUsers(shard, shards)[0]
-	return part.from, part.to
+	part := m.ListShardUsers(shard, shards)[0]
+	return part.From, part.To
 }
 
-// listShardUsers returns the users of a shard, as its part of each range of users.
-func (m *Meta) listShardUsers(shard, shards int) (parts []userRange) {
-	for _, r := range m.listUserRanges() {
-		users := r.to - r.training
-		from := r.training + shard*users/shards
-		parts = append(parts, userRange{from, from, r.training + (shard+1)*users/shards})
+// ListShardUsers returns the users of a shard, as its part of each range of users.
+func (m *Meta) ListShardUsers(shard, shards int) (parts []UserRange) {
+	for _, r := range m.ListUserRanges() {
+		users := r.To - r.Training
+		from := r.Training + shard*users/shards
+		parts = append(parts, UserRange{from, from, r.Training + (shard+1)*users/shards})
 	}
 	return parts
 }
@@ -42,8 +42,8 @@ func (d *Dataset) loadShards(
 	return nil
 }
 
-// closeShards clears the shards of a sampler that are not in keep, and unloads their users.
-func closeShards[T any](d *Dataset, shards []T, keep []ringleader.Shard) error {
+// CloseShards clears the shards of a sampler that are not in keep, and unloads their users.
+func CloseShards[T any](d *Dataset, shards []T, keep []ringleader.Shard) error {
 	for shard := range shards {
 		if !slices.Contains(keep, ringleader.Shard(shard)) {
 			clear(shards[shard : shard+1])
@@ -51,8 +51,8 @@ func closeShards[T any](d *Dataset, shards []T, keep []ringleader.Shard) error {
 	}
 	return d.unloadFiles(func(first, end int) bool {
 		return slices.ContainsFunc(keep, func(shard ringleader.Shard) bool {
-			parts := d.meta.listShardUsers(int(shard), len(shards))
-			return slices.ContainsFunc(parts, func(r userRange) bool { return first < r.to && r.from < end })
+			parts := d.meta.ListShardUsers(int(shard), len(shards))
+			return slices.ContainsFunc(parts, func(r UserRange) bool { return first < r.To && r.From < end })
 		})
 	})
 }
@@ -64,27 +64,27 @@ func CountEpochSteps(w job.What, trainable int) int64 {
 	return int64((trainable + perStep - 1) / perStep)
 }
 
-// countSteps returns the steps of a job that trains a number of users or requests.
-func countSteps(w job.What, trainable int) ringleader.Step {
+// CountSteps returns the steps of a job that trains a number of users or requests.
+func CountSteps(w job.What, trainable int) ringleader.Step {
 	if w.Epochs > 0 {
 		return ringleader.Step(w.Epochs * CountEpochSteps(w, trainable))
 	}
 	return ringleader.Step(w.Steps)
 }
 
-// epochOrder is the random order of a shard's users, or requests, in an epoch.
-type epochOrder struct {
+// EpochOrder is the random order of a shard's users, or requests, in an epoch.
+type EpochOrder struct {
 	epoch int64
-	perm  []int32 // nil before the first step
+	Perm  []int32 // nil before the first step
 }
 
-// seekStep makes o the order of the epoch in which a shard with n users or requests makes a step.
+// SeekStep makes o the order of the epoch in which a shard with n users or requests makes a step.
 // It returns the number of the step in that epoch.
-func (o *epochOrder) seekStep(w *job.What, step ringleader.Step, shard ringleader.Shard, n int) int {
+func (o *EpochOrder) SeekStep(w *job.What, step ringleader.Step, shard ringleader.Shard, n int) int {
 	perEpoch := int64((n + w.UsersPerShard - 1) / w.UsersPerShard)
-	if epoch := int64(step) / perEpoch; o.perm == nil || o.epoch != epoch {
+	if epoch := int64(step) / perEpoch; o.Perm == nil || o.epoch != epoch {
 		key := counter.Key(w.Seed, counter.Order, uint64(epoch), uint64(shard))
-		o.epoch, o.perm = epoch, counter.Permute(o.perm, key, n)
+		o.epoch, o.Perm = epoch, counter.Permute(o.Perm, key, n)
 	}
 	return int(int64(step) % perEpoch)
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/dataset/internal/contextio"
+	"github.com/ringleader-dev/ringleader/dataset/internal/table"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
@@ -43,6 +44,15 @@ func fetchFile(ctx context.Context, src Source, f File) ([]byte, error) {
 		return nil, fmt.Errorf("fetch %s: %w", f.Name, err)
 	}
 	return raw.Bytes(), nil
+}
+
+// fetchTable fetches and verifies a Parquet file of the data set.
+func fetchTable(ctx context.Context, src Source, f File) (*table.Table, error) {
+	raw, err := fetchFile(ctx, src, f)
+	if err != nil {
+		return nil, err
+	}
+	return table.Open(f.Name, raw)
 }
 
 // copyFile copies a file of the data set, and compares its size and checksum with dataset.json.

@@ -150,7 +150,7 @@ func Check(ctx context.Context, src Source) []error {
 		badVectors = meta.withItemMatrix(ctx, src, RecentName, DegreeColumns, "", func(Vectors) error { return nil })
 	}
 	for _, err := range []error{
-		badSums, badVectors, checkItems(ctx, src, &meta), checkRequests(ctx, src, &meta), checkGrowth(ctx, src, &meta),
+		badSums, badVectors, checkItems(ctx, src, &meta), checkRanking(ctx, src, &meta), checkGrowth(ctx, src, &meta),
 		checkLeaveOneOut(ctx, src, &meta),
 	} {
 		if err != nil {

@@ -108,8 +108,8 @@ func WriteVectors(w io.Writer, v Vectors) error {
 	return nil
 }
 
-// writeVectorsFile creates a file with the vectors.
-func writeVectorsFile(path string, v Vectors) error {
+// WriteVectorsFile creates a file with the vectors.
+func WriteVectorsFile(path string, v Vectors) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return fmt.Errorf("write vectors: %w", err)

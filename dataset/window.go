@@ -118,7 +118,7 @@ func (d *Dataset) Windows(b *Batch, window int, users []int32, endMS []int64) er
 		if u < 0 || int(u) >= d.meta.Users {
 			return fmt.Errorf("pack windows: user %d: want 0 to %d", u, d.meta.Users-1)
 		}
-		s := d.userActions(int(u))
+		s := d.Actions(int(u))
 		b.addWindow(u, &s, window, countUntil(s.TimeMS, endMS[k]))
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/table"
 )
 
 // Limits of the files of sequences. A file is the smallest part of the data that a worker reads,
@@ -23,8 +25,8 @@ type Writer struct {
 	dir   string
 	meta  Meta
 	parts int
-	part  *tableWriter
-	item  *tableWriter
+	part  *table.Writer
+	item  *table.Writer
 
 	row         parquet.Row
 	inPart      int64
@@ -45,7 +47,7 @@ func NewWriter(dir string, m Meta) (*Writer, error) {
 	}
 	var err error
 	text := parquet.String()
-	w.item, err = newTableWriter(filepath.Join(dir, ItemsName),
+	w.item, err = table.Create(filepath.Join(dir, ItemsName),
 		parquet.Group{"id": text, "text": text, "interest": text})
 	if err != nil {
 		return nil, err
@@ -77,17 +79,17 @@ func (w *Writer) User(s Sequence) error {
 	}
 	// The values of a row are in the order of the columns' names.
 	w.row = w.row[:0]
-	w.row = appendValues(w.row, w.part, "action", s.Action, parquet.Int32Value)
+	w.row = table.AppendList(w.row, w.part, "action", s.Action, parquet.Int32Value)
 	if w.meta.Durations {
-		w.row = appendValues(w.row, w.part, "duration", s.Duration, parquet.FloatValue)
+		w.row = table.AppendList(w.row, w.part, "duration", s.Duration, parquet.FloatValue)
 	}
-	w.row = appendValues(w.row, w.part, "item", s.Item, parquet.Int32Value)
+	w.row = table.AppendList(w.row, w.part, "item", s.Item, parquet.Int32Value)
 	if w.hasSurfaces() {
-		w.row = appendValues(w.row, w.part, "surface", s.Surface, parquet.Int32Value)
+		w.row = table.AppendList(w.row, w.part, "surface", s.Surface, parquet.Int32Value)
 	}
-	w.row = appendValues(w.row, w.part, "time_ms", s.TimeMS, parquet.Int64Value)
-	w.row = append(w.row, parquet.ByteArrayValue([]byte(s.ID)).Level(0, 0, w.part.index["user"]))
-	return w.part.writeRow(w.row)
+	w.row = table.AppendList(w.row, w.part, "time_ms", s.TimeMS, parquet.Int64Value)
+	w.row = append(w.row, parquet.ByteArrayValue([]byte(s.ID)).Level(0, 0, w.part.Index("user")))
+	return w.part.WriteRow(w.row)
 }
 
 func (w *Writer) hasSurfaces() bool { return len(w.meta.Surfaces) > 0 }
@@ -101,7 +103,7 @@ func (w *Writer) makeRoom(n int64) (err error) {
 	}
 	if w.part == nil {
 		name := filepath.Join(w.dir, filepath.FromSlash(partName(w.parts)))
-		if w.part, err = newTableWriter(name, w.sequenceColumns()); err != nil {
+		if w.part, err = table.Create(name, w.sequenceColumns()); err != nil {
 			return err
 		}
 		w.parts++
@@ -112,7 +114,7 @@ func (w *Writer) makeRoom(n int64) (err error) {
 }
 
 func (w *Writer) closePart() error {
-	err := w.part.close()
+	err := w.part.Close()
 	if w.part = nil; err != nil || w.tally == nil {
 		return err
 	}
@@ -147,22 +149,18 @@ func (w *Writer) Item(id, text, interest string) error {
 	for column, s := range []string{id, interest, text} { // by name
 		w.row = append(w.row, parquet.ByteArrayValue([]byte(s)).Level(0, 0, column))
 	}
-	return w.item.writeRow(w.row)
+	return w.item.WriteRow(w.row)
 }
 
 // Vectors writes the items' vectors. Call it once. origin says where the vectors come from.
 func (w *Writer) Vectors(v Vectors, origin string) error {
-	err := writeVectorsFile(filepath.Join(w.dir, VectorsName), v.inHalfPrecision())
+	err := WriteVectorsFile(filepath.Join(w.dir, VectorsName), v.inHalfPrecision())
 	if err == nil && v.Recent != nil {
-		err = writeVectorsFile(filepath.Join(w.dir, RecentName), Vectors{Rows: v.Rows, Cols: DegreeColumns, Data: v.Recent})
+		err = WriteVectorsFile(filepath.Join(w.dir, RecentName), Vectors{Rows: v.Rows, Cols: DegreeColumns, Data: v.Recent})
 	}
 	w.meta.Vectors, w.vectorsOK = origin, err == nil
 	return err
 }
-
-// SetRanking sets the description of the requests, which a RequestWriter has written to the same
-// folder.
-func (w *Writer) SetRanking(r *Ranking) { w.meta.Ranking = r }
 
 // SetImport sets the lines that describe the import. They are no part of the digest.
 func (w *Writer) SetImport(lines []string) { w.meta.Import = lines }
@@ -192,48 +190,8 @@ func (w *Writer) Abort() error {
 		err = errors.Join(err, w.withTargets.Abort())
 	}
 	if w.item != nil {
-		err = errors.Join(err, w.item.close())
+		err = errors.Join(err, w.item.Close())
 		w.item = nil
 	}
 	return err
-}
-
-// tableWriter writes one Parquet file.
-type tableWriter struct {
-	path  string
-	file  *os.File
-	w     *parquet.GenericWriter[any]
-	index map[string]int // column of each field
-}
-
-func newTableWriter(path string, columns parquet.Group) (*tableWriter, error) {
-	f, err := os.Create(path)
-	if err != nil {
-		return nil, fmt.Errorf("write data set: %w", err)
-	}
-	schema := parquet.NewSchema("table", columns)
-	t := &tableWriter{path: path, file: f, index: map[string]int{}}
-	for i, leaf := range schema.Columns() {
-		t.index[leaf[0]] = i
-	}
-	// By default, the file has the version of the library, and other versions would write other
-	// bytes.
-	t.w = parquet.NewGenericWriter[any](f, schema,
-		parquet.Compression(&parquet.Zstd), parquet.CreatedBy("ringleader", "1", ""))
-	return t, nil
-}
-
-// writeRow appends a row, with its values in the order of the columns.
-func (t *tableWriter) writeRow(row parquet.Row) error {
-	if _, err := t.w.WriteRows([]parquet.Row{row}); err != nil {
-		return fmt.Errorf("write %s: %w", filepath.Base(t.path), err)
-	}
-	return nil
-}
-
-func (t *tableWriter) close() error {
-	if err := errors.Join(t.w.Close(), t.file.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", filepath.Base(t.path), err)
-	}
-	return nil
 }

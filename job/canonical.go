@@ -81,6 +81,7 @@ func (w What) Digest() ringleader.Digest {
 // Decisive returns w without the fields that are no part of its digest.
 func (w What) Decisive() What {
 	w.Data, w.Model.Preset, w.Start.From = "", "", ""
+	w.DataVersion, w.Ranker.Encoding = 0, ""
 	p := w.Program
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
 	w.Program.Stream, w.Program.Columns, w.Program.ShuffleBlock = p.Stream, p.Columns, p.ShuffleBlock

@@ -147,8 +147,8 @@ type notedModel struct {
 func (m notedModel) Notes() []string { return append(slices.Clip(m.former), m.Trainable.Notes()...) }
 
 // pinDataSet is PinData for a job with one of Ringleader's networks.
-func (o Opener) pinDataSet(ctx context.Context, spec *job.Spec) (training.Trainable, error) {
-	store, err := o.Stores.OpenStore(ctx, spec.What.Data)
+func (j Opening) pinDataSet(ctx context.Context, spec *job.Spec) (training.Trainable, error) {
+	store, err := j.Opener.Stores.OpenStore(ctx, spec.What.Data)
 	if err != nil {
 		return nil, fmt.Errorf("what.data: %w", err)
 	}
@@ -160,9 +160,12 @@ func (o Opener) pinDataSet(ctx context.Context, spec *job.Spec) (training.Traina
 	if d := spec.What.DataDigest; d != "" && !meta.IsData(d) {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("what.data_digest %s: the data set at %s has %s", d, spec.What.Data, meta.Digest))
 	}
-	spec.What.DataDigest = meta.Digest
+	spec.What.DataDigest, spec.What.DataVersion = meta.Digest, meta.FindNewVersion()
 	if every := spec.How.Evaluate.Every; every > 0 && meta.Holdout == 0 && !meta.HasLeaveOneOut() && spec.What.Task != recspec.TaskRank {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("how.evaluate.every %d: the data set was imported with --holdout 0 and has no users to evaluate; want 0", every))
+	}
+	if err := j.pinEncoding(ctx, &spec.What, meta.Ranking); err != nil {
+		return nil, err
 	}
 	m, err := model.NewTrainable(spec.What, meta)
 	if err != nil {

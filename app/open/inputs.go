@@ -89,6 +89,9 @@ func (o Opener) RecoverInputs(ctx context.Context, w job.What) *dataset.Inputs {
 		return nil
 	}
 	inputs, _ := o.readInputs(ctx, w) // nil after an error
+	if inputs != nil && o.measureScales(ctx, w, inputs.Ranker) != nil {
+		return nil
+	}
 	return inputs
 }
 

@@ -97,7 +97,7 @@ func (j Opening) LoadJob(ctx context.Context, path string, set []string) (job.Sp
 // PinData checks a job against its data set, stores the digests of the data set and of what.start
 // in the job, and returns the job's model.
 func (j Opening) PinData(ctx context.Context, spec *job.Spec) (training.Trainable, error) {
-	pin := j.Opener.pinDataSet
+	pin := j.pinDataSet
 	if j.Opener.pinModel != nil {
 		pin = j.Opener.pinModel
 	} else if spec.What.HasProgram() {

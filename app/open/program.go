@@ -43,6 +43,9 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 		return nil, fmt.Errorf("what.data: %w", err)
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
+	if data != nil {
+		w.DataVersion = new(data.Meta()).FindNewVersion()
+	}
 	elsewhere := j.Opener.ProgramDevice == "" && spec.How.Device == "cuda"
 	if elsewhere && j.Opener.CountGPUs() > 0 {
 		j.Opener.ProgramDevice, elsewhere = "cuda", false

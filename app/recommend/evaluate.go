@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
@@ -26,12 +28,36 @@ type EvaluateOptions struct {
 	TermsBeforeCut bool
 	Device         devices.DeviceOptions // the zero value is the CPU
 	Score          Score
-	CountAllUsers  bool // see evaluation.Options
-	K              int  // the same
+	CountAllUsers  bool             // see evaluation.Options
+	K              int              // the same
+	Against        *open.Checkpoint // an older model of the same kind; may be nil
 }
 
 // Evaluate evaluates a checkpoint that was loaded with its job. Notes go to warn.
-func Evaluate(ctx context.Context, opener open.Opener, c *open.Checkpoint, o EvaluateOptions, warn io.Writer) (_ *evaluation.Report, err error) {
+func Evaluate(ctx context.Context, opener open.Opener, c *open.Checkpoint, o EvaluateOptions, warn io.Writer) (*evaluation.Report, error) {
+	report, err := evaluateModel(ctx, opener, c, o, warn)
+	if err != nil || o.Against == nil {
+		return report, err
+	}
+	o.Staleness = nil
+	old, err := evaluateModel(ctx, opener, o.Against, o, warn)
+	if err != nil {
+		return nil, fmt.Errorf("--against: %w", err)
+	}
+	for _, note := range old.Notes {
+		if !slices.Contains(report.Notes, note) {
+			report.Notes = append(report.Notes, "--against: "+note)
+		}
+	}
+	var users []paired.User
+	for u, recall := range report.PerUser[evaluation.Once].All {
+		users = append(users, paired.User{New: recall, Old: old.PerUser[evaluation.Once].All[u], Weight: 1})
+	}
+	report.Against, report.PerUser = paired.Compare(paired.Recall, users), nil
+	return report, nil
+}
+
+func evaluateModel(ctx context.Context, opener open.Opener, c *open.Checkpoint, o EvaluateOptions, warn io.Writer) (_ *evaluation.Report, err error) {
 	if err := o.Score.check(); err != nil {
 		return nil, err
 	}
@@ -75,7 +101,7 @@ func Evaluate(ctx context.Context, opener open.Opener, c *open.Checkpoint, o Eva
 	defer closeProgram()
 	options := evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
 		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines, Progress: showStages(ctx),
-		K: o.K, CountAllUsers: o.CountAllUsers, SeenUntilMS: f.trainedUntilMS, OtherImport: f.otherImport}
+		PerUser: o.Against != nil, K: o.K, CountAllUsers: o.CountAllUsers, SeenUntilMS: f.trainedUntilMS, OtherImport: f.otherImport}
 	if err := o.addScore(ctx, opener, f, &options, warn); err != nil {
 		return nil, err
 	}

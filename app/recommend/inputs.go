@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 )
 
@@ -21,7 +22,7 @@ type fitted struct {
 	// not tell.
 	trainedUntilMS int64
 	otherImport    bool // the model was trained on a data set with another split
-	// ranker is what a ranker has read in training; nil if that was this data set, or is unknown.
+	// ranker is what a ranker has read in training; nil if that is unknown.
 	ranker *dataset.RankerInputs
 }
 
@@ -38,7 +39,14 @@ func fitToData(
 			", so the score does not know when items entered the catalogue; use a complete copy")
 	}
 	if m.IsData(what.DataDigest) {
-		return f, nil
+		if what.Task != recspec.TaskRank || c.Manifest == nil {
+			return f, nil
+		}
+		was, err := dataset.ParseInputs(c.Manifest.Inputs)
+		if was != nil {
+			f.ranker = was.Ranker
+		}
+		return f, err
 	}
 	now, err := data.Inputs(ctx, what)
 	if err != nil {

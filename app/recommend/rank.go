@@ -7,50 +7,123 @@ import (
 	"io"
 
 	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
-	"github.com/ringleader-dev/ringleader/worker/device/devices"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
-// EvaluateRankerOn is EvaluateRanker on a device.
-func EvaluateRankerOn(
-	ctx context.Context, opener open.Opener, on devices.DeviceOptions, c *open.Checkpoint, dataURL string, warn io.Writer,
-) (_ *ranking.Report, err error) {
-	data, closeData, err := opener.OpenAllData(ctx, dataURL)
+// EvaluateRanker evaluates the checkpoint of a ranker. Of the options, it reads Data, Device, K and
+// Against.
+func EvaluateRanker(ctx context.Context, opener open.Opener, c *open.Checkpoint, o EvaluateOptions, warn io.Writer) (_ *ranking.Report, err error) {
+	data, closeData, err := opener.OpenData(ctx, o.Data)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
-	f, err := fitToData(ctx, opener, c, data, warn)
-	if err != nil {
+	e := &rankerEvaluation{meta: data.Meta()}
+	if e.model, err = fitToData(ctx, opener, c, data, warn); err != nil {
 		return nil, err
 	}
-	shown, err := ranking.Load(ctx, data)
-	if err != nil {
-		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", dataURL, err))
+	var unseen ranking.Selection
+	if o.Against != nil {
+		if e.old, err = fitToData(ctx, opener, o.Against, data, warn); err != nil {
+			return nil, fmt.Errorf("--against: %w", err)
+		}
+		unseen.FromMS = max(e.model.findRankerCut(), e.old.findRankerCut())
 	}
-	shown.Trained = f.ranker
-	dev, err := openDevice(on, warn)
+	log, err := impressions.Open(ctx, data)
+	if err == nil {
+		defer func() { err = errors.Join(err, log.Close()) }()
+		e.shown, err = ranking.Load(ctx, log, unseen)
+	}
+	if errors.Is(err, ranking.ErrNoRequests) && unseen.FromMS > e.meta.Ranking.CutMS {
+		err = fmt.Errorf("one of the rankers has trained on the impressions before %s, and the data set evaluates no later one; "+
+			"want a data set with newer impressions after its --rank-cut", dataset.FormatTime(unseen.FromMS))
+	}
 	if err != nil {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", o.Data, err))
+	}
+	e.shown.K = o.K
+	if e.dev, err = openDevice(o.Device, warn); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, dev.Close()) }()
-	scores, err := shown.Score(ctx, data, c.Job.What, f.params, dev)
+	defer func() { err = errors.Join(err, e.dev.Close()) }()
+	report, err := e.compare(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("evaluate: %w", err)
 	}
-	popular, err := shown.Popularity()
-	if err != nil {
-		return nil, fmt.Errorf("evaluate: %w", err)
+	return report, nil
+}
+
+// findRankerCut returns the time from which a ranker has seen no impression, or 0 if that is
+// unknown.
+func (f *fitted) findRankerCut() int64 {
+	if f.ranker == nil {
+		return 0
 	}
-	meta := data.Meta()
-	report := shown.Compare(meta.Name, ranking.Ranker{Name: "popularity", Seeds: []*ranking.Scores{popular}, Plain: true}, ranking.Ranker{Name: "model", Seeds: []*ranking.Scores{scores}})
-	if leak := meta.FindLeak(c.Job.What.Ranker.User); leak != "" {
+	return f.ranker.CutMS
+}
+
+// rankerEvaluation is one call of EvaluateRanker.
+type rankerEvaluation struct {
+	meta       dataset.Meta
+	model, old *fitted // old may be nil
+	shown      *ranking.Impressions
+	dev        device.Device
+}
+
+func (e *rankerEvaluation) compare(ctx context.Context) (*ranking.Report, error) {
+	popular, err := e.shown.Popularity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	scores, err := e.score(ctx, e.model, ranking.Hourly, ranking.Nightly)
+	if err != nil {
+		return nil, err
+	}
+	rankers := []ranking.Ranker{{Name: "popularity", Seeds: []*ranking.Scores{popular}, Plain: true}, {Name: "model", Seeds: scores[:1]}}
+	if len(scores) > 1 {
+		rankers = append(rankers, ranking.Ranker{Name: ranking.NightlyName, Seeds: scores[1:]})
+	}
+	if e.old != nil {
+		old, err := e.score(ctx, e.old, ranking.Hourly)
+		if err != nil {
+			return nil, fmt.Errorf("--against: %w", err)
+		}
+		rankers[0] = ranking.Ranker{Name: "old", Seeds: old}
+	}
+	report := e.shown.Compare(e.meta.Name, rankers...)
+	if leak := e.meta.FindLeak(e.model.Job.What.Ranker.User); leak != "" {
 		report.Notes = append(report.Notes, leak)
 	}
-	if f.ranker != nil && f.ranker.CutMS > meta.Ranking.CutMS {
+	if e.old != nil {
+		report.Against = e.shown.CompareLosses(scores[0], rankers[0].Seeds[0])
+	} else if e.model.findRankerCut() > e.meta.Ranking.CutMS {
 		report.Notes = append(report.Notes, "the ranker was trained on impressions after this data set's --rank-cut, so its figures are too high")
 	}
-	report.Notes = append(report.Notes, meta.ListLabelLeaks()...)
+	report.Notes = append(report.Notes, e.meta.ListLabelLeaks()...)
 	return report, nil
+}
+
+// score returns the scores for each arrival of data. A ranker whose counters stop at midnight gets
+// only the first, since they would all be the same.
+func (e *rankerEvaluation) score(ctx context.Context, f *fitted, arrivals ...ranking.Arrival) (all []*ranking.Scores, err error) {
+	r, err := e.shown.OpenRanker(ctx, ranker.Trained{What: f.Job.What, Inputs: f.ranker})
+	if err != nil {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("data set %s: %w", e.meta.Name, err))
+	}
+	if !r.Packer.Encoding().IsHourly() {
+		arrivals = arrivals[:1]
+	}
+	for _, arrival := range arrivals {
+		scores, err := e.shown.Score(ctx, r, f.params, e.dev, arrival)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, scores)
+	}
+	return all, nil
 }

@@ -9,16 +9,15 @@ import (
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
 const dayMS = 24 * 60 * 60 * 1000
-
-// statesAtATime is the number of user embeddings that are computed together.
-const statesAtATime = 256
 
 // VectorOptions are the flags of ringleader data add-vectors.
 type VectorOptions struct {
@@ -76,67 +75,32 @@ func (o *VectorOptions) writeCopy(ctx context.Context, opener open.Opener, dir s
 		return meta, err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
-	added := &dataset.Representation{Name: o.Name, SeenUntilMS: f.trainedUntilMS}
-	towers, err := f.openForRanker(ctx, dev, data, added)
-	if err != nil {
-		return meta, err
-	}
-	defer func() { err = errors.Join(err, towers.Close()) }()
-	if added.Users, err = embedRequests(ctx, data.ForRanker(), towers); err != nil {
-		return meta, err
-	}
-	added.Items = dataset.Vectors{Rows: meta.ForRanker().Items, Cols: towers.Dim}
-	if added.Items.Data, err = towers.EmbedItems(ctx); err != nil {
-		return meta, err
-	}
-	return dataset.AddRepresentation(ctx, data, dir, added)
-}
-
-// openForRanker opens the towers that embed the users and items of a ranker. If the data set can
-// keep a copy of the model, it stores that copy in added, and opens the towers from it.
-func (f *fitted) openForRanker(ctx context.Context, dev device.Device, data *dataset.Dataset, added *dataset.Representation) (*model.TowerSet, error) {
-	rankers := data.ForRanker()
-	if rankers == data {
-		return model.OpenTowers(ctx, model.TowerOptions{Data: data, Job: f.Job.What, Params: f.params, Device: dev})
-	}
 	inputs, err := data.Inputs(ctx, f.Job.What)
 	if err != nil {
-		return nil, err
+		return meta, err
 	}
+	added := &impressions.Representation{Name: o.Name, SeenUntilMS: f.trainedUntilMS}
 	if added.Model, err = model.EncodeCopy(f.Job.What, f.params, inputs); err != nil {
-		return nil, err
+		return meta, err
 	}
-	if err := rankers.LoadAll(ctx); err != nil {
-		return nil, err
-	}
-	return model.OpenCopy(ctx, dev, rankers, added.Model)
+	return RewriteImpressions(ctx, data, dir, dev, func(s *impressions.Source) { s.Added = added })
 }
 
-// embedRequests returns an embedding for each request. Requests of one user and day share it.
-func embedRequests(ctx context.Context, data *dataset.Dataset, towers *model.TowerSet) (dataset.Vectors, error) {
-	if err := data.LoadAll(ctx); err != nil {
-		return dataset.Vectors{}, err
-	}
-	requests, err := data.LoadRequests(ctx, 0, data.Users())
+// RewriteImpressions writes a copy of a data set to an empty folder, with changed impressions. The
+// device computes the user vectors that the copy cannot share.
+func RewriteImpressions(
+	ctx context.Context, data *dataset.Dataset, dir string, dev device.Device, change func(*impressions.Source),
+) (_ dataset.Meta, err error) {
+	work, err := scratch.CreateTemp("ringleader-impressions-")
 	if err != nil {
-		return dataset.Vectors{}, err
+		return dataset.Meta{}, err
 	}
-	var users, state []int32 // of states; state of each request
-	var ends []int64
-	for _, r := range requests {
-		user, end := r.User[r.Index], r.TimeMS[r.Index]/dayMS*dayMS-1
-		if n := len(users); n == 0 || users[n-1] != user || ends[n-1] != end {
-			users, ends = append(users, user), append(ends, end)
-		}
-		state = append(state, int32(len(users)-1))
+	defer func() { err = errors.Join(err, work.Remove()) }()
+	if err := data.UseKeptRequests(ctx); err != nil {
+		return dataset.Meta{}, err
 	}
-	embeddings := dataset.Vectors{Rows: len(users), Cols: towers.Dim}
-	if embeddings.Data, err = towers.EmbedUsers(ctx, users, ends, statesAtATime); err != nil {
-		return dataset.Vectors{}, err
-	}
-	out := dataset.Vectors{Rows: len(requests), Cols: towers.Dim}
-	for _, s := range state {
-		out.Data = append(out.Data, embeddings.Row(int(s))...)
-	}
-	return out, nil
+	s := impressions.Continue(data)
+	s.OpenEmbedder = model.OpenCopiesOn(func() (device.Device, error) { return dev, nil })
+	change(s)
+	return impressions.Rewrite(ctx, dir, work.Path, s)
 }

@@ -18,7 +18,10 @@ type setting struct {
 
 // settings has a row for each field and choice that Oldest cannot read. A job that uses one waits
 // for workers that can read it, and is refused while a coordinator cannot.
-var settings []setting
+var settings = []setting{
+	{field: "what.data_version", since: V014},
+	{field: "what.ranker.encoding", since: V014},
+}
 
 // Need is the oldest release that can read a job. The zero Need allows any release.
 type Need struct {

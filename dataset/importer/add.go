@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 )
 
 // AddOptions are the options of Add. Those of Options that say how a log is read are the ones that
@@ -18,8 +19,9 @@ import (
 // all their items into the catalogue, also those without an action. The cut is the last action,
 // unless Cut or EvalDays is set. Split and Holdout have no effect.
 //
-// Requests has further impressions. A data set that has some already keeps its labels and features.
-// Without RankCut, the ranker's evaluation keeps its length and moves to the last impressions.
+// Requests has further impressions. A data set that has some already keeps its labels and features,
+// and gains the further features that Numbers and Categories name. Without RankCut, the ranker's
+// evaluation keeps its length and moves to the last impressions.
 type AddOptions struct {
 	Options
 	// Add drops each action that is at least KeepDays days older than the last one. 0 keeps all.
@@ -43,7 +45,10 @@ type AddOptions struct {
 
 	// OpenEmbedder computes the user vectors of requests with the models that the data set keeps.
 	// Without it, rankers that read such vectors can be served on the result, but not trained.
-	OpenEmbedder dataset.OpenEmbedder
+	OpenEmbedder impressions.OpenEmbedder
+	// LeavesShared leaves the days of impressions that have not changed out of the folder, because
+	// WriteToStore copies them.
+	LeavesShared bool
 }
 
 // Add writes a new data set with all of an old one, and the actions of further logs. Items, action
@@ -121,11 +126,16 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 		return nil, err
 	}
 	strict := o.Positive != nil
+	needsCatalogue := o.EraseUsers == "" || len(o.Sources) > 0 || o.Items+o.Vectors+o.Requests+o.DailyLogs+o.DailyRequests != ""
 	had.fillIn(&o.Options)
+	a.options = storedOf(&o.Options)
+	if !needsCatalogue { // the stored files may be on another machine
+		o.Items, o.Vectors, o.ItemText, o.Interest = "", "", nil, ""
+	}
 	if o.AllItems { // also those of the stored files
 		a.listed = listedSQL(o.Items != "", o.Vectors != "")
 	}
-	a.options = storedOf(&o.Options)
+	a.options.Labels = had.Labels
 	a.options.FoundFormat, a.options.strict = had.FoundFormat, strict
 	a.options.RequestTime = had.RequestTime
 	a.options.RequestFormat = had.RequestFormat
@@ -169,9 +179,6 @@ func (a *addition) writeFolder(ctx context.Context, data *dataset.Dataset, out *
 	}
 	if err != nil {
 		return *a.old, err
-	}
-	if a.old.HasImpressions() && db.ranking == nil {
-		g.userNumbers = map[string]int{}
 	}
 	g.options, g.name, g.sources = a.options, a.Name, listSources(&a.Options)
 	g.evalDays, g.keepDays, g.findsStrays = a.EvalDays, a.KeepDays, true
@@ -217,6 +224,7 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 		o.Sources = append(logs, o.Sources...)
 		db.joinedSources = len(logs)
 	}
+	db.hasDailyRequests = a.DailyRequests != ""
 	db.adding, db.timeFormat = true, cmp.Or(o.TimeFormat, a.options.FoundFormat)
 	hasRows, err := a.readActions(ctx, db, g)
 	if err != nil {
@@ -280,8 +288,14 @@ func (a *addition) readActions(ctx context.Context, db *database, g *growth) (ha
 			return false, fmt.Errorf("%w; left out: %s", err, db.describeSkipped())
 		}
 		db.decide(o, "rows", "0 read: the sources are empty, or no row satisfies the condition")
+		if db.staged != "" {
+			if err := db.exec(ctx, "DROP "+db.staged+" IF EXISTS staged"); err != nil {
+				return false, err
+			}
+		}
 	}
-	return false, db.exec(ctx, "CREATE OR REPLACE TABLE actions(u VARCHAR, t BIGINT, i VARCHAR, a VARCHAR, s VARCHAR, d FLOAT)")
+	return false, db.exec(ctx, "CREATE OR REPLACE TABLE actions(u VARCHAR, t BIGINT, i VARCHAR, a VARCHAR, s VARCHAR, d FLOAT)",
+		"CREATE OR REPLACE TABLE visitors(u VARCHAR, n BIGINT)")
 }
 
 // checkActions checks that the table actions continues the old data set.

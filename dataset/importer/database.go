@@ -38,6 +38,8 @@ type database struct {
 
 	hasTexts, hasVectors bool // the tables described and vectors exist
 	hasItemFeatures      bool // the table of items has features of a ranker
+	hasDailyRequests     bool // the option
+	hasUnwanted          bool // the table of listUnwanted exists
 	vectorsAreText       bool // the file has vectors as text, whose non-numbers become nulls
 
 	spool spool // has the user's vectors of the catalogue

@@ -5,12 +5,12 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -25,6 +25,14 @@ type feature struct {
 	isListed bool // the table of items has it, or has had it on an earlier day
 	isInFile bool // today's table of items has it
 	isFixed  bool // an earlier day has decided isListed
+	// afterMS is set for a column that an earlier day has added, see dataset.ArchiveColumn.
+	afterMS int64
+	// isOptional says that no option has asked for the column. It may be absent, and a value that is
+	// no number is missing.
+	isOptional bool
+	// hasPoints says that the table at hand writes the numbers with a decimal point, whatever the
+	// option csv says of the log.
+	hasPoints bool
 }
 
 // listFeatures returns the numbers, and then the categories.
@@ -43,9 +51,12 @@ func (o *Options) checkFeatures() error {
 	if max(len(o.Numbers), len(o.Categories)) > dataset.MaxFeatures {
 		return fmt.Errorf("numbers, categories: %d and %d given: want at most %d of each", len(o.Numbers), len(o.Categories), dataset.MaxFeatures)
 	}
+	if o.isLabel(o.Position) {
+		return fmt.Errorf("position %q: the column is a label, which the ranker must predict: want another column", o.Position)
+	}
 	isNamed := map[string]bool{"": true}
 	for _, f := range listFeatures(o.Numbers, o.Categories) {
-		if slices.ContainsFunc(o.Labels, func(label string) bool { return strings.EqualFold(label, f.name) }) {
+		if o.isLabel(f.name) {
 			return fmt.Errorf("%s %q: the column is a label, which the ranker must predict: want other columns", f.option(), f.name)
 		}
 		if isNamed[strings.ToLower(f.name)] {
@@ -80,15 +91,21 @@ func (f *feature) listColumns() []*optionColumn {
 	if !f.isNumber {
 		return []*optionColumn{value}
 	}
-	value.convert = (*database).readNumberSQL
-	return []*optionColumn{value, {as: f.as + "_bad", option: f.option(), text: f.name, convert: (*database).badNumberSQL}}
+	value.convert = f.readNumberSQL
+	if f.isOptional {
+		value.convert = func(db *database, expression, kind string) string {
+			return fmt.Sprintf("CASE WHEN isfinite(%[1]s) THEN %[1]s END", f.readNumberSQL(db, expression, kind))
+		}
+		return []*optionColumn{value}
+	}
+	return []*optionColumn{value, {as: f.as + "_bad", option: f.option(), text: f.name, convert: f.badNumberSQL}}
 }
 
 const wantNumber = "want finite numbers below 3e38, or no value; the option csv with decimal_separator=',' reads 1.234,50; " +
 	"a column of names belongs in the option categories; the option skip-bad leaves such rows out"
 
 func (f *feature) listFaults() []fault {
-	if !f.isNumber {
+	if !f.isNumber || f.isOptional {
 		return nil
 	}
 	bad := f.as + "_bad"
@@ -96,19 +113,23 @@ func (f *feature) listFaults() []fault {
 }
 
 // readNumberSQL converts a value to a FLOAT, or to null. true and false are 1 and 0.
-func (db *database) readNumberSQL(expression, kind string) string {
+func (f *feature) readNumberSQL(db *database, expression, kind string) string {
 	if kind != "VARCHAR" {
 		return "TRY_CAST(" + expression + " AS FLOAT)"
 	}
-	return fmt.Sprintf("coalesce(TRY_CAST(%s AS FLOAT), CASE lower(trim(%s)) WHEN 'true' THEN 1 WHEN 'false' THEN 0 END)", db.decimalSQL(expression), expression)
+	text := expression
+	if !f.hasPoints {
+		text = db.decimalSQL(expression)
+	}
+	return fmt.Sprintf("coalesce(TRY_CAST(%s AS FLOAT), CASE lower(trim(%s)) WHEN 'true' THEN 1 WHEN 'false' THEN 0 END)", text, expression)
 }
 
 // badNumberSQL returns the text of a value that is neither missing nor a finite number, and null
 // for all others.
-func (db *database) badNumberSQL(expression, kind string) string {
+func (f *feature) badNumberSQL(db *database, expression, kind string) string {
 	text := "trim(CAST(" + expression + " AS VARCHAR))"
 	return fmt.Sprintf("CASE WHEN %s IS NULL OR NOT isinf(%s) THEN NULL WHEN NOT %s THEN %s END",
-		expression, db.readNumberSQL(expression, kind), missingFeatureSQL(text), text)
+		expression, f.readNumberSQL(db, expression, kind), missingFeatureSQL(text), text)
 }
 
 // missingFeatureSQL is missingSQL for one of many columns. DuckDB turns each IN with a long list
@@ -137,7 +158,10 @@ func (db *database) readItemFeatures(ctx context.Context, o *Options, features [
 			return fmt.Errorf("%s: %s: column %q is missing; there are %s", f.option(), o.Items, f.name, columnNames(have))
 		}
 		if f.isInFile = hasColumns(have, f.name); f.isInFile {
-			f.isListed = true
+			f.isListed, f.isOptional = true, false
+			if err := db.findDecimalMark(ctx, f, "item_rows", have, db.itemReads); err != nil {
+				return err
+			}
 			columns = append(columns, f.listColumns()...)
 		}
 	}
@@ -203,105 +227,28 @@ func (db *database) checkItemFeature(ctx context.Context, o *Options, f *feature
 		"or the column in the impressions if it changes over time", f.option(), o.Items, n, f.name, example)
 }
 
-// Limits of the rows of a category.
-const (
-	leastOfCategory = 200 // training impressions; with fewer, a row is learned by heart
-	mostCategories  = 1<<16 - 1
-	// leastOfSpelling keeps rare texts in the database. The count of a category is the sum over its
-	// spellings, such as 3 and 3.0, that have at least this many impressions.
-	leastOfSpelling = 10
-)
-
-// fitEncoding chooses the rows of the categories from the impressions that satisfy a condition.
-// dataset.WriteRanking adds the edges of the numbers.
-func (db *database) fitEncoding(ctx context.Context, features []feature, isTraining string) (*dataset.Encoding, error) {
-	if len(features) == 0 {
-		return nil, nil
-	}
-	e := &dataset.Encoding{}
-	for _, f := range features {
-		named := dataset.Feature{Name: f.name, InImpressions: f.isShown, InCatalogue: f.isListed}
-		if f.isNumber {
-			e.Numbers = append(e.Numbers, dataset.NumberFeature{Feature: named})
-			continue
-		}
-		rows := fmt.Sprintf("SELECT %s AS v, count(*) AS n FROM impressions WHERE %s GROUP BY v", f.as, isTraining)
-		if !f.isShown {
-			rows = fmt.Sprintf(`SELECT %s AS v, sum(n) AS n FROM (SELECT i, count(*) AS n FROM impressions WHERE %s GROUP BY i)
-				LEFT JOIN item_features ON key = %s GROUP BY v`, f.as, isTraining, wholeNumberSQL("i"))
-		}
-		counts, others := map[string]int64{}, int64(0)
-		var value *string
-		var n int64
-		var isRare bool
-		query := fmt.Sprintf("SELECT CASE WHEN n >= %[1]d THEN v END, n < %[1]d, CAST(sum(n) AS BIGINT) FROM (%[2]s) GROUP BY ALL", leastOfSpelling, rows)
-		err := db.queryRows(ctx, query, []any{&value, &isRare, &n}, func() error {
-			switch {
-			case isRare:
-				others += n
-			case value == nil:
-				counts[""] += n
-			default:
-				counts[spelling.Category(*value)] += n
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, fmt.Errorf("categories: count the values of %s: %w", f.name, err)
-		}
-		e.Categories = append(e.Categories, chooseRows(named, counts, others))
-	}
-	return e, nil
-}
-
-// chooseRows gives a row to each value that is common enough. others counts further impressions
-// with rare values.
-func chooseRows(named dataset.Feature, counts map[string]int64, others int64) dataset.CategoryFeature {
-	values := slices.Sorted(maps.Keys(counts))
-	slices.SortStableFunc(values, func(a, b string) int { return int(counts[b] - counts[a]) })
-	f := dataset.CategoryFeature{Feature: named, Values: []string{}}
-	for _, value := range values {
-		if counts[value] >= leastOfCategory && len(f.Values) < mostCategories {
-			f.Values = append(f.Values, value)
-		} else {
-			others += counts[value]
-		}
-	}
-	slices.Sort(f.Values)
-	f.Commonest = int32(len(f.Values))
-	if len(f.Values) > 0 && counts[values[0]] >= others {
-		f.Commonest = f.FindRow(values[0])
-	}
-	return f
-}
-
 // featureReader converts the features in the rows of a query.
 type featureReader struct {
-	encoding *dataset.Encoding
-	features []feature          // that the query has, in its order
-	rows     []map[string]int32 // by category: the values with a row of their own
-	// blankNumbers and blankRows have a missing value for every feature of the encoding.
+	features []feature // that the query has, in its order
+	names    *impressions.Names
+	numbers  map[string]int32 // of the texts of categories so far, among names
+	// blankNumbers and blankRows have a missing value for every feature.
 	blankNumbers []float32
 	blankRows    []int32
 }
 
 // newFeatureReader returns a reader for the features that satisfy has.
-func newFeatureReader(e *dataset.Encoding, all []feature, has func(*feature) bool) *featureReader {
-	r := &featureReader{encoding: e}
+func newFeatureReader(names *impressions.Names, all []feature, has func(*feature) bool) *featureReader {
+	r := &featureReader{names: names, numbers: map[string]int32{}}
 	for _, f := range all {
 		if has(&f) {
 			r.features = append(r.features, f)
 		}
 		if f.isNumber {
 			r.blankNumbers = append(r.blankNumbers, dataset.MissingNumber())
-			continue
+		} else {
+			r.blankRows = append(r.blankRows, 0)
 		}
-		rows := map[string]int32{}
-		for row, value := range e.Categories[f.index].Values {
-			rows[value] = int32(row)
-		}
-		r.rows = append(r.rows, rows)
-		r.blankRows = append(r.blankRows, e.Categories[f.index].FindRow(""))
 	}
 	return r
 }
@@ -314,7 +261,7 @@ func (r *featureReader) columnsSQL() (list string) {
 	return list
 }
 
-// appendRow appends a value for every feature of the encoding.
+// appendRow appends a value for every feature.
 func (r *featureReader) appendRow(numbers []float32, rows []int32, values []driver.Value) ([]float32, []int32) {
 	firstNumber, firstRow := len(numbers), len(rows)
 	numbers = append(numbers, r.blankNumbers...)
@@ -327,18 +274,23 @@ func (r *featureReader) appendRow(numbers []float32, rows []int32, values []driv
 				numbers[firstNumber+index] = x + 0 // which turns -0 into 0
 			}
 		case string:
-			row, isExact := r.rows[index][x]
-			if !isExact {
-				row = r.encoding.Categories[index].FindRow(x)
+			number, isSeen := r.numbers[x]
+			if !isSeen {
+				number = r.names.Add(spelling.Category(x))
+				r.numbers[x] = number
 			}
-			rows[firstRow+index] = row
+			rows[firstRow+index] = number
 		}
 	}
 	return numbers, rows
 }
 
 // describeFeatures tells how the ranker reads the features, and which ones it cannot use.
-func (db *database) describeFeatures(o *Options, e *dataset.Encoding) {
+func (db *database) describeFeatures(o *Options, r *dataset.Ranking) {
+	if name := r.Archive.Position; name != "" {
+		db.decide(o, "position", "the column %s is the place on the page; the ranker learns its effect, and sorts without it", name)
+	}
+	e := r.Features
 	if e == nil {
 		return
 	}
@@ -357,8 +309,8 @@ func (db *database) describeFeatures(o *Options, e *dataset.Encoding) {
 		}
 	}
 	for _, f := range e.Categories {
-		if len(f.Values) == 0 {
-			useless = append(useless, fmt.Sprintf("no value of %s occurs %d times", f.Name, leastOfCategory))
+		if int(f.Commonest) == len(f.Values) && !slices.ContainsFunc(f.Values, func(value string) bool { return value != "" }) {
+			useless = append(useless, fmt.Sprintf("no value of %s occurs %d times", f.Name, impressions.LeastOfRow))
 		}
 	}
 	rows := e.RowOffsets()

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
-	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
@@ -42,8 +40,6 @@ type growth struct {
 	logs      *addedLogs // nil: none
 	shownLogs *addedLogs // of impressions; nil: none
 	hashes    logHashes
-	// userNumbers gets the new number of each user. It is nil unless impressions are kept.
-	userNumbers map[string]int
 
 	meta           dataset.Meta    // of the new data set
 	listing        dataset.Listing // of the new data set
@@ -139,7 +135,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 		err = errors.Join(w.Late(late), w.Listing(g.listing), w.Erased(g.erased), g.options.writeTo(w))
 	}
 	if err == nil {
-		err = g.writeRecords(ctx, w)
+		err = g.writeRecords(w)
 	}
 	if err != nil {
 		return g.meta, errors.Join(err, w.Abort())
@@ -149,20 +145,9 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 }
 
 // writeRecords writes what the next addition and a server need beside the listing.
-func (g *growth) writeRecords(ctx context.Context, w *dataset.Writer) error {
-	err := errors.Join(w.Record(dataset.ImportedName, g.imported), w.Record(dataset.RestoredName, g.restored), w.Record(dataset.LogsName, g.logs))
-	if err = errors.Join(err, w.Record(shownLogsName, g.shownLogs), w.Record(dataset.HashesName, g.hashes)); err != nil || g.userNumbers == nil {
-		return err
-	}
-	impressions, err := w.KeepRequests(ctx, g.old, g.userNumbers)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, object.ErrNotExist) {
-		g.say("requests", "left out, because this copy of the data set lacks their files; no ranker can be served on the result")
-		return nil
-	} else if err != nil {
-		return err
-	}
-	g.say("requests", "%d impressions kept for serving a ranker; to train one, add impressions with the option requests", impressions)
-	return nil
+func (g *growth) writeRecords(w *dataset.Writer) error {
+	return errors.Join(w.Record(dataset.ImportedName, g.imported), w.Record(dataset.RestoredName, g.restored),
+		w.Record(dataset.LogsName, g.logs), w.Record(shownLogsName, g.shownLogs), w.Record(dataset.HashesName, g.hashes))
 }
 
 // planMeta decides on the catalogue, the vocabularies and the times of the new data set. It returns
@@ -247,9 +232,6 @@ func (g *growth) writeUsers(
 		}
 		if s = s.Slice(from, len(s.Item)); !m.HoldsOut(s.ID) {
 			extension.Add(&s)
-		}
-		if g.userNumbers != nil {
-			g.userNumbers[s.ID] = users
 		}
 		users++
 		return w.User(s)

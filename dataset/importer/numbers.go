@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -21,9 +22,43 @@ func (db *database) decimalSQL(text string) string {
 	} else if thousands == "" {
 		thousands = "."
 	}
-	pattern := `\s*[-+]?([0-9]+|[1-9][0-9]{0,2}(` + regexp.QuoteMeta(thousands) + `[0-9]{3})+)?(` + regexp.QuoteMeta(point) + `[0-9]+)?\s*`
 	return fmt.Sprintf("CASE WHEN regexp_full_match(%[1]s, %[2]s) THEN replace(replace(%[1]s, %[3]s, ''), %[4]s, '.') ELSE %[1]s END",
-		text, quoteText(pattern), quoteText(thousands), quoteText(point))
+		text, quoteText(numberPattern(point, thousands)), quoteText(thousands), quoteText(point))
+}
+
+// numberPattern matches a number with a decimal mark and a separator of thousands.
+func numberPattern(point, thousands string) string {
+	return `\s*[-+]?([0-9]+|[1-9][0-9]{0,2}(` + regexp.QuoteMeta(thousands) + `[0-9]{3})+)?(` + regexp.QuoteMeta(point) + `[0-9]+)?\s*`
+}
+
+// findDecimalMark sets f.hasPoints for a table other than the log, if the option csv names a
+// decimal comma. Such a table may come from another program, whose 3.125 is not 3125.
+//
+// A value such as 7,5 or 7.5 shows the form of its column. Without one, the comma applies to a CSV
+// file that has the log's delimiter.
+func (db *database) findDecimalMark(ctx context.Context, f *feature, relation string, have []column, reads []readCall) error {
+	f.hasPoints = false
+	c, _ := findColumn(have, f.name)
+	if !f.isNumber || c.kind != "VARCHAR" || db.csv.textOf("decimal_separator") != "," {
+		return nil
+	}
+	isLocal := fmt.Sprintf("regexp_full_match(v, %s)", quoteText(numberPattern(",", cmp.Or(db.csv.textOf("thousands"), "."))))
+	query := fmt.Sprintf(`SELECT coalesce(min(v) FILTER (contains(v, ',') AND %[1]s), ''),
+		coalesce(min(v) FILTER (contains(v, '.') AND NOT %[1]s AND TRY_CAST(v AS DOUBLE) IS NOT NULL), '') FROM (SELECT %[2]s AS v FROM %[3]s)`,
+		isLocal, quoteName(c.name), relation)
+	var withComma, withPoint string
+	if err := db.queryRow(ctx, query, &withComma, &withPoint); err != nil {
+		return err
+	}
+	if withComma != "" && withPoint != "" {
+		return fmt.Errorf("numbers: %s has a decimal comma in %.60q, and a decimal point in %.60q%s: want one form in the whole column",
+			f.name, withComma, withPoint, db.findValue(ctx, reads, f.name, withPoint))
+	}
+	isLikeLog := slices.ContainsFunc(reads, func(call readCall) bool {
+		return call.function == "read_csv" && (!db.csv.has("delim") || call.arguments.textOf("delim") == db.csv.textOf("delim"))
+	})
+	f.hasPoints = withPoint != "" || withComma == "" && !isLikeLog
+	return nil
 }
 
 // hasLeadingZeros tells whether a text column has only digits, and zeros in front of some values,

@@ -78,7 +78,8 @@ type Options struct {
 	// User, Time and Item name, or else user, time and item; those of Labels; and optionally
 	// request, surface and chunk.
 	Requests string
-	// columns of Requests; an impression has the label if the value is more than 0
+	// columns of Requests, or expressions that may end with AS and a name; an impression has the
+	// label if the value is more than 0
 	Labels []string
 	// RequestID is the column of Requests that names the page; empty: request, if there is one.
 	RequestID string
@@ -87,6 +88,9 @@ type Options struct {
 	// Numbers and Categories are the ranker's own features: columns of Requests or, if that lacks
 	// them, of Items.
 	Numbers, Categories []string
+	// Position is the column of Requests with the place on the page; empty: position, if there is
+	// such a column of whole numbers.
+	Position string
 	// RankCut and RankUntil are times like Cut. A ranker trains on requests from Cut to RankCut,
 	// and is evaluated on those from RankCut to RankUntil. Empty: half of the time up to RankUntil,
 	// and the end of the evaluation window. With CutAtEnd as RankCut, all requests after Cut train.
@@ -186,7 +190,8 @@ func (o *Options) checkTexts() error {
 		}
 	}
 	for _, t := range [][2]string{{"cut", o.Cut}, {"rank-cut", o.RankCut}, {"rank-until", o.RankUntil}} {
-		if _, err := ParseTime(cmp.Or(t[1], "0")); err != nil && (t[1] != CutAtEnd || t[0] == "rank-until") {
+		isWord := t[1] == CutAtEnd && t[0] != "rank-until" || t == [2]string{"rank-cut", CutLastDay}
+		if _, err := ParseTime(cmp.Or(t[1], "0")); err != nil && !isWord {
 			return fmt.Errorf("%s: %w", t[0], err)
 		}
 	}

@@ -13,16 +13,18 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
 // rankingWriter gives a complete data set its requests, in an import and in an addition alike.
 type rankingWriter struct {
-	db      *database
-	o       *Options
-	table   shownTable
-	hasRows bool // the table impressions exists
-	source  dataset.RankingSource
+	db       *database
+	o        *Options
+	table    shownTable
+	hasRows  bool // the table impressions exists
+	source   impressions.Source
+	surfaces []int32 // the source's number of each row of the table shown_surfaces
 
 	words *standin.Words // nil: texts do not place items
 	// findStored returns what an old data set of version 2 has of an item and does not owe to
@@ -56,6 +58,9 @@ func (w *rankingWriter) readTables(ctx context.Context, isErased func(id string)
 		if err := db.matchIDs(ctx, w.o); err != nil {
 			return fmt.Errorf("requests: %w", err)
 		}
+		if err := db.dropUnwanted(ctx, t); err != nil {
+			return fmt.Errorf("requests: %w", err)
+		}
 	}
 	return db.groupItemFeatures(ctx, w.o, t.features)
 }
@@ -73,40 +78,58 @@ func (w *rankingWriter) findLastShown(ctx context.Context) (lastMS int64, err er
 // and in an addition all that concerns the old data set.
 func (w *rankingWriter) writeRanking(ctx context.Context, dir string, m *dataset.Meta) (_ dataset.Meta, err error) {
 	db, s := w.db, &w.source
-	s.EachUser = func(func(string, []dataset.Impression) error) error { return nil }
+	w.listColumns()
 	if w.hasRows {
 		features := &featureFile{}
 		defer func() { err = errors.Join(err, features.close()) }()
-		if err := w.sortImpressions(ctx, m, features); err != nil {
+		if err := w.sortImpressions(ctx, features); err != nil {
 			return *m, fmt.Errorf("requests: %w", err)
 		}
-		s.EachUser = func(use func(string, []dataset.Impression) error) error { return w.eachShownUser(ctx, features, use) }
+		s.EachUser = func(use func(string, []impressions.Impression) error) error {
+			return w.eachShownUser(ctx, features, use)
+		}
 	}
 	for i, f := range w.table.features {
-		if !f.isShown {
+		if !f.isShown && f.isListed {
 			s.FromCatalogue = append(s.FromCatalogue, i)
 		}
 	}
 	if db.hasItemFeatures {
 		s.EachItemFeatures = func(use func(string, []float32, []int32) error) error { return w.eachItemFeatures(ctx, use) }
 	}
-	s.HasOwnVectors = !standin.Made(m)
-	s.HasUnchosenItems = w.o.AllItems
-	s.DescribeItems = func(items []dataset.Item) error { return w.describeItems(ctx, m, items) }
-	s.Report = func(summary *dataset.RankingSummary) []string {
+	s.Tables.HasOwnVectors = !standin.Made(m)
+	s.Tables.HasUnchosenItems = w.o.AllItems
+	s.Tables.DescribeItems = func(items []dataset.Item) error { return w.describeItems(ctx, m, items) }
+	s.Report = func(summary *impressions.Outcome) []string {
 		w.report(summary)
 		return db.decisions
 	}
-	meta, err := dataset.WriteRanking(ctx, dir, db.dir, s)
+	meta, err := impressions.Write(ctx, dir, db.dir, s)
 	if err != nil {
 		return meta, fmt.Errorf("requests: %w", err)
 	}
 	return meta, nil
 }
 
-// eachItemFeatures implements dataset.RankingSource.EachItemFeatures.
+// listColumns gives the source the columns that the data set does not have yet.
+func (w *rankingWriter) listColumns() {
+	s := &w.source
+	s.Position = w.table.position
+	for _, f := range w.table.features {
+		columns := &s.Categories
+		if f.isNumber {
+			columns = &s.Numbers
+		}
+		if f.index == len(*columns) {
+			named := dataset.Feature{Name: f.name, InImpressions: f.isShown, InCatalogue: f.isListed}
+			*columns = append(*columns, dataset.ArchiveColumn{Feature: named, AfterMS: w.table.oldLastMS})
+		}
+	}
+}
+
+// eachItemFeatures implements impressions.Source.EachItemFeatures.
 func (w *rankingWriter) eachItemFeatures(ctx context.Context, use func(string, []float32, []int32) error) error {
-	reader := newFeatureReader(w.source.Window.Features, w.table.features, func(f *feature) bool { return f.isInFile })
+	reader := newFeatureReader(&w.source.Names, w.table.features, func(f *feature) bool { return f.isInFile })
 	var numbers []float32
 	var rows []int32
 	return w.db.queryValues(ctx, "SELECT id"+reader.columnsSQL()+" FROM item_features ORDER BY id", func(row []driver.Value) error {
@@ -115,7 +138,7 @@ func (w *rankingWriter) eachItemFeatures(ctx context.Context, use func(string, [
 	})
 }
 
-// describeItems implements dataset.RankingSource.DescribeItems. It reads only the files of items
+// describeItems implements dataset.TablesSource.DescribeItems. It reads only the files of items
 // and vectors. A text from the log would give away that somebody has acted on the item.
 func (w *rankingWriter) describeItems(ctx context.Context, m *dataset.Meta, items []dataset.Item) error {
 	byID := make(map[string]*dataset.Item, len(items))
@@ -179,7 +202,7 @@ func (w *rankingWriter) readVectors(ctx context.Context, m *dataset.Meta, byID m
 }
 
 // report accounts for every impression, and warns about what would make the ranker wrong.
-func (w *rankingWriter) report(s *dataset.RankingSummary) {
+func (w *rankingWriter) report(s *impressions.Outcome) {
 	say := func(what, format string, args ...any) { w.db.decide(w.o, what, format, args...) }
 	r, leftOut := s.Ranking, w.table.leftOut
 	if s.Repeated > 0 {
@@ -189,7 +212,16 @@ func (w *rankingWriter) report(s *dataset.RankingSummary) {
 		leftOut = append(leftOut, fmt.Sprint(s.NewExpired, " before the days of the option keep-days"))
 	}
 	if len(w.table.sources) > 0 {
-		say("requests", "%d of %d impressions are used; left out: %s", s.New-s.Repeated-s.NewExpired, w.table.read, cmp.Or(strings.Join(leftOut, ", "), "none"))
+		relabelled := ""
+		if s.Relabelled > 0 {
+			relabelled = fmt.Sprintf(", %d of them to add a label to an impression that their request has already", s.Relabelled)
+		}
+		say("requests", "%d of %d impressions are used%s; left out: %s",
+			s.New-s.Repeated-s.NewExpired, w.table.read, relabelled, cmp.Or(strings.Join(leftOut, ", "), "none"))
+	}
+	if s.LongRequests > 0 {
+		say("requests", "%d requests have more than %d items, up to %d, and are split; if they are several pages, name the page with the option request-id",
+			s.LongRequests, impressions.MaxItems, s.LongestRequest)
 	}
 	if s.Erased+s.Expired > 0 {
 		say("requests", "removed from the data set: %d impressions of erased users, and %d by the option keep-days", s.Erased, s.Expired)
@@ -197,7 +229,7 @@ func (w *rankingWriter) report(s *dataset.RankingSummary) {
 	say("ranking", "%d impressions before %s feed the counters; %d train, and %d are of held-out users; %d from %s on are for evaluation; %d from %s on feed the counters",
 		s.Earlier, formatTime(r.StartMS), s.Training, s.Heldout, s.Evaluated, formatTime(r.CutMS), s.Later, formatTime(r.UntilMS))
 	for _, c := range []struct {
-		dataset.Strangers
+		impressions.Strangers
 		kind string
 	}{{s.UnknownUsers, "a user"}, {s.UnknownItems, "an item"}} {
 		if c.Impressions > 0 {
@@ -207,8 +239,8 @@ func (w *rankingWriter) report(s *dataset.RankingSummary) {
 	if s.UnreadActions > 0 {
 		say("ranking", "%d actions on items outside the catalogue have a type or a surface that no other action has, and the ranker does not read them", s.UnreadActions)
 	}
-	if w.source.Old == nil || w.source.Old.Meta().Ranking == nil {
-		w.db.describeFeatures(w.o, r.Features)
+	if slices.ContainsFunc(w.table.features, func(f feature) bool { return !f.isFixed }) {
+		w.db.describeFeatures(w.o, r)
 	}
 	w.warnAboutLabels(s)
 	for _, v := range r.Users {
@@ -219,7 +251,7 @@ func (w *rankingWriter) report(s *dataset.RankingSummary) {
 	}
 }
 
-func (w *rankingWriter) warnAboutLabels(s *dataset.RankingSummary) {
+func (w *rankingWriter) warnAboutLabels(s *impressions.Outcome) {
 	warn := func(format string, args ...any) { w.db.decide(w.o, "warning", format, args...) }
 	for l, n := range s.Positives {
 		if n == 0 && s.Training > 0 {

@@ -19,10 +19,10 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // pageRows are the impressions of most tests. A ranker trains from day 3 to before day 8.
@@ -65,6 +65,7 @@ type storedRow struct {
 	counters, numbers []float32
 	categories        []int32
 	vectors           []float32
+	isNew             bool
 }
 
 func (r storedRow) key() string { return fmt.Sprint(r.user, " ", r.timeMS, " ", r.item, " ", r.labels) }
@@ -77,24 +78,70 @@ func keyOf(r pagelog.Row) string {
 	return stored.key()
 }
 
-// listStored returns the impressions of the ranker's window by their keys.
-func listStored(t *testing.T, d *dataset.Dataset) map[string]storedRow {
+func noError(t *testing.T, err error) {
 	t.Helper()
-	refs, err := d.LoadShown(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := map[string]storedRow{}
-	for _, r := range refs {
-		counters, dims := len(r.Counters)/len(r.Item), len(r.UserVectors)/len(r.User)
-		numbers, categories := d.Meta().Ranking.Features.CountFeatures()
-		for i := int(r.Offset[r.Index]); i < int(r.Offset[r.Index+1]); i++ {
+}
+
+// storedWindow has the requests of a data set's window, as a new ranker reads them.
+type storedWindow struct {
+	log      *impressions.Log
+	reader   *impressions.Reader
+	examples []impressions.Example
+}
+
+// openWindow reads with the last user vectors that the requests have. Its counters are not scaled.
+func openWindow(t *testing.T, d *dataset.Dataset) (w storedWindow) {
+	t.Helper()
+	var err error
+	w.log, err = impressions.Open(t.Context(), d)
+	noError(t, err)
+	t.Cleanup(func() { noError(t, w.log.Close()) })
+	r := w.log.Ranking()
+	e, err := r.ChooseEncoding(job.What{})
+	noError(t, err)
+	e.Scales = slices.Repeat([]dataset.Scale{{Deviation: 1}}, len(e.Counters))
+	e.Coverage = nil
+	counts, err := w.log.CountItems(t.Context(), r.StartMS)
+	noError(t, err)
+	packer, err := w.log.NewPacker(e, 1000, counts)
+	noError(t, err)
+	w.reader, err = w.log.NewReader(packer, r.Users[len(r.Users)-1].Name)
+	noError(t, err)
+	for _, users := range w.log.SampleUsers(math.MaxInt, true) {
+		g, err := w.log.LoadRequests(t.Context(), users, r.StartMS, r.UntilMS)
+		noError(t, err)
+		examples, err := w.reader.Bind(t.Context(), g)
+		noError(t, err)
+		w.examples = append(w.examples, examples...)
+	}
+	return w
+}
+
+func (w storedWindow) pack(x impressions.Example) *impressions.Batch {
+	b := &impressions.Batch{}
+	b.Reset()
+	w.reader.AddExample(b, x, impressions.Showing{View: impressions.View{KnownMS: x.TimeMS()}, AsOf: x})
+	return b
+}
+
+// listStored returns the impressions of the ranker's window by their keys.
+func listStored(t *testing.T, d *dataset.Dataset) map[string]storedRow {
+	t.Helper()
+	w, all := openWindow(t, d), map[string]storedRow{}
+	numbers, categories := w.log.Ranking().Features.CountFeatures()
+	for _, x := range w.examples {
+		b := w.pack(x)
+		counters := len(b.Counters) / len(b.Item)
+		for i, item := range x.AppendItems(nil) {
 			row := storedRow{
-				user: d.ForRanker().User(int(r.User[r.Index])).ID, timeMS: r.TimeMS[r.Index], labels: r.Labels[i],
-				counters: r.Counters[i*counters:][:counters], vectors: r.UserVectors[r.Index*dims:][:dims],
-				numbers: r.Numbers[i*numbers:][:numbers], categories: r.Categories[i*categories:][:categories],
+				user: w.log.Data().User(int(x.User)).ID, timeMS: x.TimeMS(), labels: b.Labels[i], isNew: b.Item[i] != item,
+				counters: b.Counters[i*counters:][:counters], vectors: b.UserVector,
+				numbers: b.Numbers[i*numbers:][:numbers], categories: b.Categories[i*categories:][:categories],
 			}
-			row.item, _, _ = d.Item(int(r.Item[i]))
+			row.item, _, _ = w.log.Data().Item(int(item))
 			all[row.key()] = row
 		}
 	}
@@ -127,6 +174,43 @@ func sumNumbers(t *testing.T, d *dataset.Dataset, pattern string) (sum int) {
 	return sum
 }
 
+// countBefore computes the counters of an impression from their definitions.
+func countBefore(row pagelog.Row, rate float64) map[string]float64 {
+	const hourMS = 60 * 60 * 1000
+	hour, counts := row.TimeMS/hourMS, map[string]float64{}
+	for owner, weight := range map[string]float64{"item": 20, "user": 5} {
+		sums := map[string]float64{}
+		addEvent := func(what string, timeMS int64) {
+			if age := float64(hour - 1 - timeMS/hourMS); age >= 0 {
+				sums[what]++
+				sums[what+"_1h"] += math.Exp2(-age)
+				sums[what+"_24h"] += math.Exp2(-age / 24)
+			}
+		}
+		var shown, clicked float64 // on earlier days
+		for _, other := range pageRows {
+			if owner == "item" && other.Item != row.Item || owner == "user" && other.User != row.User {
+				continue
+			}
+			addEvent("impressions", other.TimeMS)
+			if other.Click {
+				addEvent("positives", other.TimeMS+20_000)
+			}
+			if other.Day() < row.Day() {
+				shown++
+				clicked += map[bool]float64{true: 1}[other.Click]
+			}
+		}
+		for _, what := range []string{"impressions", "positives"} {
+			for _, halfLife := range []string{"", "_1h", "_24h"} {
+				counts[owner+"_"+what+halfLife] = math.Log1p(sums[what+halfLife])
+			}
+		}
+		counts[owner+"_rate_click"] = (clicked + weight*rate) / (shown + weight)
+	}
+	return counts
+}
+
 // The judge counts the rows of the files, without any code of the importer.
 func TestEveryImpressionIsUsed(t *testing.T) {
 	t.Parallel()
@@ -146,28 +230,23 @@ func TestEveryImpressionIsUsed(t *testing.T) {
 
 	r := d.Meta().Ranking
 	for _, row := range pagelog.SelectDays(pageRows, 3, 11) {
-		var counts [4]float64 // clicks and impressions of the item, and of the user
-		for _, earlier := range pagelog.SelectDays(pageRows, 0, row.Day()) {
-			for owner, isOwn := range []bool{earlier.Item == row.Item, earlier.User == row.User} {
-				if isOwn && earlier.Click {
-					counts[2*owner]++
-				}
-				if isOwn {
-					counts[2*owner+1]++
-				}
+		got := stored[keyOf(row)]
+		counts := countBefore(row, r.LabelRates[0])
+		for name, want := range counts {
+			if has := float64(got.counters[slices.Index(r.Counters, name)]); math.Abs(has-want) > 1e-4 {
+				t.Fatalf("%+v: %s is %g, want %g", row, name, has, want)
 			}
 		}
-		got := stored[keyOf(row)]
-		for k, name := range []string{"item_positives", "item_impressions", "user_positives", "user_impressions"} {
-			c := slices.Index(r.Counters, name)
-			if count := math.Expm1(float64(got.counters[c])*r.Scales[c].Deviation + r.Scales[c].Mean); math.Abs(count-counts[k]) > .01 {
-				t.Fatalf("%+v: %s is %g, want %g", row, name, count, counts[k])
-			}
+		if got.isNew != (counts["item_impressions"] == 0) {
+			t.Fatalf("%+v: hidden is %t, with the counters %v", row, got.isNew, counts)
 		}
 		item, _ := strconv.Atoi(row.Item[1:])
 		want := []string{strings.TrimSuffix(row.Price+"NaN", "5NaN"), strconv.Itoa(item), row.Device, fmt.Sprint("brand", item%2)}
 		if strings.HasPrefix(row.Device, "rare") {
 			want[2] = "other"
+		}
+		if got.isNew { // it lacks what the catalogue says
+			want[1], want[3] = "NaN", ""
 		}
 		has := []string{strings.TrimSuffix(fmt.Sprint(got.numbers[0]), "5"), fmt.Sprint(got.numbers[1])}
 		for f, category := range r.Features.Categories {
@@ -185,8 +264,8 @@ func TestImpressionsLeavePinnerFormersTablesAlone(t *testing.T) {
 	with := imported(t, o).Meta()
 	o.Requests, o.Out = "", o.Out+"-plain"
 	plain := imported(t, o).Meta()
-	if with.Version != 4 || plain.Version != 2 {
-		t.Errorf("versions %d and %d, want 4 and 2", with.Version, plain.Version)
+	if with.Version != 5 || plain.Version != 2 {
+		t.Errorf("versions %d and %d, want 5 and 2", with.Version, plain.Version)
 	}
 	with.Ranking, with.Version = nil, 2
 	if digest, _ := with.ComputeDigest(); digest != plain.Digest {
@@ -206,25 +285,22 @@ func TestShardsDivideTheRequests(t *testing.T) {
 		}
 	}
 	for _, shards := range []int{1, 7} {
-		sampler, err := dataset.NewRequestSampler(d, job.What{Shards: shards, UsersPerShard: 1000, Ranker: recspec.Ranker{User: "none", Past: 5}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		seen := map[int32]bool{}
-		impressions := 0
+		sampler := impressions.NewSampler(openWindow(t, d).reader, job.What{Shards: shards, UsersPerShard: 1000})
+		seen := map[uint64]bool{}
+		shown := 0
 		for shard := range ringleader.Shard(shards) {
 			if err := errors.Join(sampler.CloseOthers(shard), sampler.OpenShards(t.Context(), shard)); err != nil {
 				t.Fatal(err)
 			}
-			var b dataset.RequestBatch
+			var b impressions.Batch
 			sampler.Batch(&b, 0, shard)
-			impressions += len(b.Item)
+			shown += len(b.Item)
 			for _, number := range b.Request {
 				seen[number] = true
 			}
 		}
-		if impressions != want || len(seen)*pagelog.PageSize != want || d.Meta().Ranking.TrainRequests != len(seen) {
-			t.Errorf("%d shards train %d impressions in %d requests; want %d", shards, impressions, len(seen), want)
+		if shown != want || len(seen)*pagelog.PageSize != want || d.Meta().Ranking.TrainRequests != len(seen) {
+			t.Errorf("%d shards train %d impressions in %d requests; want %d", shards, shown, len(seen), want)
 		}
 	}
 }
@@ -283,25 +359,16 @@ func TestActionsWithOnlyADateAreHiddenOnTheirDay(t *testing.T) {
 	}))
 	d := imported(t, o)
 	expectRows(t, d, pagelog.SelectDays(pageRows, 4, 11)) // the vectors know the clicks of day 3
-	refs, err := d.LoadShown(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	sampler, err := dataset.NewRequestSampler(d, job.What{Shards: 1, Ranker: recspec.Ranker{User: "none", Past: 1000}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var b dataset.RequestBatch
-	for _, r := range refs {
-		sampler.Pack(&b, []dataset.RequestRef{r}, 0)
-		user, want := d.ForRanker().User(int(r.User[r.Index])).ID, 0
-		for _, row := range pagelog.SelectDays(pageRows, 0, pagelog.Row{TimeMS: r.TimeMS[r.Index]}.Day()) {
+	w := openWindow(t, d)
+	for _, r := range w.examples {
+		b, user, want := w.pack(r), d.ForRanker().User(int(r.User)).ID, 0
+		for _, row := range pagelog.SelectDays(pageRows, 0, pagelog.Row{TimeMS: r.TimeMS()}.Day()) {
 			if row.Click && row.User == user {
 				want++
 			}
 		}
 		if len(b.PastItem) != want {
-			t.Fatalf("%s sees %d actions at %d; want the %d of earlier days", user, len(b.PastItem), r.TimeMS[r.Index], want)
+			t.Fatalf("%s sees %d actions at %d; want the %d of earlier days", user, len(b.PastItem), r.TimeMS(), want)
 		}
 	}
 }

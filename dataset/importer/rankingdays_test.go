@@ -8,20 +8,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
-	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
-	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
 // importFirstDays imports the days before day 8. All impressions from day 3 on train.
@@ -49,8 +45,8 @@ func TestDaysGiveTheSameRequestsInAnyOrder(t *testing.T) {
 	atOnce := first.mustAddPages(t, pagelog.SelectDays(pageRows, 8, 12), none)
 	expectRows(t, atOnce.Dataset, pagelog.SelectDays(pageRows, 3, 12))
 	was, now := first.Meta().Ranking, atOnce.Meta().Ranking
-	if !reflect.DeepEqual(was.Features, now.Features) || !slices.Equal(was.Scales, now.Scales) || was.StartMS != now.StartMS {
-		t.Errorf("the encoding, the scales or the start of %+v differ from those of the import, %+v", now, was)
+	if was.StartMS != now.StartMS {
+		t.Errorf("the window begins at %d, and in the import at %d", now.StartMS, was.StartMS)
 	}
 	if now.CutMS != now.UntilMS || now.TrainRequests <= was.TrainRequests {
 		t.Errorf("%d requests train up to %d, of those up to %d; want all", now.TrainRequests, now.CutMS, now.UntilMS)
@@ -118,7 +114,10 @@ func TestErasuresAndKeptDaysApplyToImpressions(t *testing.T) {
 		}
 	}
 	s = s.mustAdd(t, later, importer.AddOptions{KeepDays: 3})
-	if _, err := s.ReadCounters(t.Context()); err != nil || s.Meta().Ranking.Requests != 0 {
+	log, err := impressions.Open(t.Context(), s.Dataset)
+	noError(t, err)
+	defer log.Close()
+	if _, err := log.CountItems(t.Context(), 0); err != nil || s.Meta().Ranking.Requests != 0 {
 		t.Errorf("%d requests are left, %v; want none, and counters", s.Meta().Ranking.Requests, err)
 	}
 }
@@ -159,9 +158,9 @@ func TestDailyRequests(t *testing.T) {
 	if empty := s.mustAddPages(t, nil, next); empty.Meta().Digest != s.Meta().Digest {
 		t.Error("a day without impressions changes the digest")
 	}
-	next.Numbers = []string{"price"}
-	if _, err := s.addPages(t, nil, next); err == nil || !strings.Contains(err.Error(), `the data set has ["Price" "weight"]`) {
-		t.Errorf("other features give %v", err)
+	next.Numbers = []string{"cost"}
+	if _, err := s.addPages(t, nil, next); err == nil || !strings.Contains(err.Error(), `numbers "cost": the data set lacks this column`) {
+		t.Errorf("a new feature without an impression gives %v", err)
 	}
 }
 
@@ -187,66 +186,12 @@ func TestFeaturesOfAnEmptyTableOfImpressionsAreReported(t *testing.T) {
 	importShop(t, o).mustAdd(t, "", importer.AddOptions{Options: empty}).expectNote(t, "are not stored")
 }
 
-// A data set of version 2 keeps its requests and its scales, directly and after it has grown.
-func TestFirstImpressionsMustTrain(t *testing.T) {
-	history := pagelog.Write(t, "shown.csv", "user,time,item,click\nann,2024-01-01 10:00:00,a,1\nann,2024-01-02 13:00:00,a,0\n")
-	log := pagelog.Write(t, "log.csv", "user,time,item\nann,2024-01-01 12:00:00,a\nbob,2024-01-02 12:00:00,b\n")
-	o := importer.Options{Sources: []string{log}, Out: filepath.Join(t.TempDir(), "shop"), Cut: importer.CutAtEnd}
-	o.Now = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
-	first := importer.Options{Requests: history, Labels: []string{"click"}}
-	_, addErr := importShop(t, o).add(t, "", importer.AddOptions{Options: first})
-
-	o.Out += "-ranking"
-	o.Requests, o.Labels, o.RankCut = history, first.Labels, importer.CutAtEnd
-	_, importErr := importer.Import(t.Context(), o)
-	for _, err := range []error{addErr, importErr} {
-		if err == nil || !strings.Contains(err.Error(), "no impression for training") {
-			t.Errorf("got %v, want a refusal", err)
-		}
-	}
-}
-
-func TestImpressionsAreAddedToAnOlderDataSet(t *testing.T) {
-	slowtest.Mark(t)
-	t.Parallel()
-	dir := t.TempDir()
-	meta, err := synth.Write(dir, synth.Options{Users: 40, Items: 30, Requests: 4})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := dataset.OpenAll(t.Context(), dataset.Dir(dir), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
-	old := shop{d, dir}
-	grown := old.mustAdd(t, "", importer.AddOptions{})
-	if m := grown.Meta(); m.Version != 2 || m.Ranking != nil || !m.HasImpressions() {
-		t.Fatalf("without new impressions, the data set has grown to %+v", m)
-	}
-	item, _, _ := d.Item(0)
-	page := pagelog.Write(t, "shown.csv", fmt.Sprintf("user,time,item,surface,click,like\nnobody,%d,%s,mail,0,0\n", meta.Ranking.UntilMS+5, item))
-	for _, from := range []shop{old, grown} {
-		s := from.mustAdd(t, "", importer.AddOptions{Options: importer.Options{Requests: page}})
-		r, stored := s.Meta().Ranking, listStored(t, s.Dataset)
-		if r.Impressions != meta.Ranking.Impressions+1 || !slices.Equal(r.Scales, meta.Ranking.Scales) || !slices.Equal(r.Surfaces, []string{"home", "mail", "search"}) {
-			t.Errorf("the data set has %+v; want one more impression than %+v", r, meta.Ranking)
-		}
-		for key := range listStored(t, d) {
-			if _, found := stored[key]; !found {
-				t.Fatalf("the impression %s is lost", key)
-			}
-		}
-	}
-}
-
 // countingEmbedder embeds a history as its length and its last time, and counts the histories.
 type countingEmbedder struct {
 	items     int
 	histories *int
 }
 
-func (countingEmbedder) Window() int  { return 3 }
 func (countingEmbedder) Close() error { return nil }
 
 func (e countingEmbedder) EmbedItems(context.Context) ([]float32, error) {
@@ -266,22 +211,22 @@ func TestOnlyChangedUsersAreEmbedded(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	first := importFirstDays(t)
-	zeros := func(rows int) dataset.Vectors {
-		return dataset.Vectors{Rows: rows, Cols: 2, Data: make([]float32, 2*rows)}
-	}
-	s := shop{dir: t.TempDir()}
-	added := &dataset.Representation{Name: "model", Users: zeros(first.Meta().Ranking.Requests), Items: zeros(first.Meta().ForRanker().Items), Model: []byte("file")}
-	if _, err := dataset.AddRepresentation(t.Context(), first.Dataset, s.dir, added); err != nil {
-		t.Fatal(err)
-	}
-	s = s.mustAddPages(t, nil, importer.AddOptions{})
-	if _, err := dataset.NewRequestSampler(s.Dataset, job.What{Ranker: recspec.Ranker{User: "model"}}); err == nil || !strings.Contains(err.Error(), "add-vectors") {
-		t.Errorf("a ranker trains on vectors that nothing has computed: %v", err)
-	}
 	histories := 0
-	embed := importer.AddOptions{OpenEmbedder: func(_ context.Context, rankers *dataset.Dataset, _ []byte) (dataset.Embedder, error) {
+	embed := importer.AddOptions{OpenEmbedder: func(_ context.Context, rankers *dataset.Dataset, _ []byte) (impressions.Embedder, error) {
 		return countingEmbedder{rankers.Meta().Items, &histories}, nil
 	}}
+	s, source := shop{dir: t.TempDir()}, impressions.Continue(first.Dataset)
+	source.Added, source.OpenEmbedder = &impressions.Representation{Name: "model", Model: []byte("file")}, embed.OpenEmbedder
+	_, err := impressions.Rewrite(t.Context(), s.dir, t.TempDir(), source)
+	noError(t, err)
+	log, err := impressions.Open(t.Context(), s.mustAddPages(t, pagelog.SelectDays(pageRows, 8, 9), importer.AddOptions{}).Dataset)
+	noError(t, err)
+	defer log.Close()
+	packer, err := log.NewPacker(&dataset.Encoding{}, 0, nil)
+	noError(t, err)
+	if _, err := log.NewReader(packer, "model"); err == nil || !strings.Contains(err.Error(), "add-vectors") {
+		t.Errorf("a ranker trains on vectors that nothing has computed: %v", err)
+	}
 	atOnce := s.mustAddPages(t, pagelog.SelectDays(pageRows, 8, 12), embed)
 	for _, day := range []int{8, 10, 9, 11} {
 		histories = 0

@@ -14,7 +14,7 @@ import (
 // An import or an addition may also read a table of impressions: one row for each item that was
 // shown to a user. The reader of the log reads it too. This file tells that reader where the table
 // has its columns, features.go adds the shop's own features, and ranking.go hands the rows to
-// dataset.WriteRanking.
+// impressions.Write.
 
 // shownTable is what the importer knows about the table impressions(u, t, i, s, r, c, l, n0, ...,
 // c0, ...): user, time, item, surface, request, chunk, the bits of the labels, and the features.
@@ -26,6 +26,8 @@ type shownTable struct {
 	// time and timeFormat say how the times were read. Later days are read in the same way.
 	time, timeFormat string
 	features         []feature
+	position         string // the feature with the place on the page; empty: none
+	oldLastMS        int64  // of the last impression that the data set has already; 0: it has none
 }
 
 // keyColumns are the names that a table may use instead of those in the log's options.
@@ -47,11 +49,14 @@ func (db *database) readImpressions(ctx context.Context, o *Options, t *shownTab
 	if err != nil {
 		return err
 	}
-	more, err := listMoreColumns(o, t, have)
+	if err := db.findPosition(ctx, o, t, have); err != nil {
+		return err
+	}
+	more, err := db.listMoreColumns(ctx, o, t, have)
 	if err != nil {
 		return err
 	}
-	if err := db.checkEachFile(ctx, o, t); err != nil {
+	if err := db.checkEachFile(ctx, o, t, have); err != nil {
 		return err
 	}
 	db.describeUnused(o, table, more, have)
@@ -68,6 +73,9 @@ func (db *database) readImpressions(ctx context.Context, o *Options, t *shownTab
 	}
 	db.decide(o, "requests", "times read as %s; UTC, unless a value or the option time names a time zone", describeFormat(t.timeFormat))
 	if err := db.convertImpressions(ctx, table, t, kind); err != nil {
+		return err
+	}
+	if err := db.checkLaterColumns(ctx, t, have); err != nil {
 		return err
 	}
 	t.read += db.brokenLines - broken
@@ -129,7 +137,7 @@ func (db *database) chooseFormat(ctx context.Context, o *Options, sources []stri
 	if err == nil && hasColumns(have, keyColumns...) {
 		return ""
 	}
-	if _, hasLabel := findColumn(have, o.Labels[0]); hasLabel && !db.csv.has("names") && db.csv.textOf("delim") != calls[0].arguments.textOf("delim") {
+	if _, hasLabel := findColumn(have, parseLabel(o.Labels[0]).text); hasLabel && !db.csv.has("names") && db.csv.textOf("delim") != calls[0].arguments.textOf("delim") {
 		return ""
 	}
 	return o.CSV
@@ -206,7 +214,7 @@ func (db *database) chooseTime(ctx context.Context, o *Options, t *shownTable) (
 }
 
 // listMoreColumns returns the columns that impressions have and actions lack.
-func listMoreColumns(o *Options, t *shownTable, have []column) ([]*optionColumn, error) {
+func (db *database) listMoreColumns(ctx context.Context, o *Options, t *shownTable, have []column) ([]*optionColumn, error) {
 	const none = "NULL::VARCHAR"
 	request := &optionColumn{as: "r", option: "request-id", text: o.RequestID, otherwise: none, isID: true}
 	chunk := &optionColumn{as: "c", option: "chunk", otherwise: none}
@@ -223,26 +231,53 @@ func listMoreColumns(o *Options, t *shownTable, have []column) ([]*optionColumn,
 		return nil, missing("request-id", request.text)
 	}
 	columns := []*optionColumn{request, chunk}
-	for i, name := range o.Labels {
-		if !hasColumns(have, name) {
-			return nil, missing("labels", name)
+	for i, given := range o.Labels {
+		text := given
+		if !hasColumns(have, given) {
+			text = parseLabel(given).text
 		}
-		columns = append(columns, &optionColumn{as: fmt.Sprint("l", i), option: "labels", text: name})
+		if !hasColumns(have, text) && (identifier.MatchString(text) || !db.mentionsOnly(ctx, text, have)) {
+			return nil, fmt.Errorf("%w: want one of them, or an expression over them such as \"dwell > 30 AS read\"", missing("labels", text))
+		}
+		columns = append(columns, &optionColumn{as: fmt.Sprint("l", i), option: "labels", text: text})
 	}
 	for i := range t.features {
 		f := &t.features[i]
 		if f.isShown = hasColumns(have, f.name); f.isShown {
+			if err := db.findDecimalMark(ctx, f, "shown_rows", have, t.reads); err != nil {
+				return nil, err
+			}
 			columns = append(columns, f.listColumns()...)
-		} else if !f.isListed {
+		} else if !f.isListed && !f.isOptional && f.afterMS == 0 {
 			return nil, fmt.Errorf("%w%s", missing(f.option(), f.name), f.adviseMissing(o))
 		}
 	}
 	return columns, nil
 }
 
+// checkLaterColumns refuses impressions without a column that was added to the data set before
+// their time. Late rows of the days before that may lack it.
+func (db *database) checkLaterColumns(ctx context.Context, t *shownTable, have []column) error {
+	for _, f := range t.features {
+		if f.afterMS == 0 || f.isShown || f.isListed || f.isOptional {
+			continue
+		}
+		var hasLater bool
+		query := fmt.Sprintf("SELECT EXISTS (FROM impressions WHERE t >= %d)", (f.afterMS/dayMS+1)*dayMS)
+		if err := db.queryRow(ctx, query, &hasLater); err != nil {
+			return err
+		}
+		if hasLater {
+			return fmt.Errorf("%s: %s: column %q is missing; there are %s: want it on every day after %s, if only with empty values",
+				f.option(), t.sources[0], f.name, columnNames(have), formatDay(f.afterMS))
+		}
+	}
+	return nil
+}
+
 // checkEachFile looks for a file that lacks a label or a feature of the others. Its rows would get
 // missing values without a word. A JSON object may leave out any field.
-func (db *database) checkEachFile(ctx context.Context, o *Options, t *shownTable) error {
+func (db *database) checkEachFile(ctx context.Context, o *Options, t *shownTable, all []column) error {
 	for _, call := range t.reads {
 		files := call.files
 		if call.function == "read_json" || len(t.reads) == 1 && len(files) == 1 {
@@ -258,12 +293,13 @@ func (db *database) checkEachFile(ctx context.Context, o *Options, t *shownTable
 				return err
 			}
 			for _, f := range t.features {
-				if f.isShown && !hasColumns(have, f.name) {
+				isLater := f.afterMS != 0 || !f.isFixed && t.oldLastMS != 0
+				if f.isShown && !f.isOptional && !isLater && !hasColumns(have, f.name) {
 					return fmt.Errorf("%s: %s: column %q is missing; there are %s: want it in every file", f.option(), file.path, f.name, columnNames(have))
 				}
 			}
 			for _, label := range o.Labels {
-				if hasColumns(have, label) {
+				if label = parseLabel(label).text; hasColumns(have, label) || !hasColumns(all, label) {
 					continue
 				}
 				if db.adding {
@@ -295,7 +331,7 @@ func (db *database) describeUnused(o, table *Options, more []*optionColumn, have
 	}
 	unused := slices.DeleteFunc(slices.Clone(have), func(c column) bool { return isUsed[strings.ToLower(c.name)] })
 	if len(unused) > 0 {
-		db.decide(o, "unused", "columns of the impressions: %.2000s; the option request-id names the page, and numbers and categories name features of an import",
+		db.decide(o, "unused", "columns of the impressions: %.2000s; the option request-id names the page, and numbers and categories name features",
 			columnNames(unused))
 	}
 }
@@ -305,7 +341,7 @@ func (db *database) describeUnused(o, table *Options, more []*optionColumn, have
 func (db *database) convertImpressions(ctx context.Context, table *Options, t *shownTable, kind string) (err error) {
 	faults := faultsOf(table, t.timeFormat, kind, "leave such rows out with the option skip-bad, or select rows with a query in a .sql file")
 	var bits []string
-	for i, name := range table.Labels {
+	for i, name := range nameLabels(table.Labels) {
 		label := fmt.Sprint("l", i)
 		faults = append(faults, fault{"labels", fmt.Sprintf("a value in %s that is no label", name), label, labelSQL(label) + " IS NULL", name, "want a number, true or false"})
 		bits = append(bits, fmt.Sprintf("CASE WHEN %s THEN %d ELSE 0 END", labelSQL(label), 1<<i))

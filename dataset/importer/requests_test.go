@@ -4,11 +4,9 @@ package importer
 
 import (
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,77 +54,8 @@ func TestImportRequests(t *testing.T) {
 	if r := m.Ranking; r.Requests != 3 || r.Impressions != 6 || r.TrainRequests != 2 || r.Interests != 1 || r.UserNames() != "pinnersage" {
 		t.Fatalf("ranking %+v: want 3 requests with 6 impressions, 2 of them for training", r)
 	}
-	d, err := dataset.OpenAll(t.Context(), dataset.Dir(o.Out), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
-	refs, err := d.LoadRequests(t.Context(), 0, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range refs {
-		if d.User(int(r.User[r.Index])).ID != "ann" || r.TimeMS[r.Index] >= m.Ranking.CutMS {
-			continue
-		}
-		// Until the start of 6 January, people had chosen item a 5 + 2 times, and ann 5 times. The
-		// user's own purchase of that day comes later.
-		lo := int(r.Offset[r.Index])
-		if r.Labels[lo] != 1 || r.Labels[lo+1] != 0 {
-			t.Errorf("labels %v, want a click on item a only", r.Labels[lo:lo+2])
-		}
-		if v := r.UserVectors; math.Abs(norm(v[r.Index*m.VectorDim:][:m.VectorDim])-1) > 1e-5 {
-			t.Errorf("user vector %v: want length 1", v)
-		}
-	}
 	if bad := dataset.Check(t.Context(), dataset.Dir(o.Out)); bad != nil {
 		t.Errorf("problems %v", bad)
-	}
-}
-
-func norm(x []float32) float64 {
-	sum := 0.0
-	for _, v := range x {
-		sum += float64(v) * float64(v)
-	}
-	return math.Sqrt(sum)
-}
-
-// TestServedCounters: a server computes the counters and user vectors of all requests from the data
-// set alone, to the bit.
-func TestServedCounters(t *testing.T) {
-	o := requestOptions(t, shown)
-	_, err := Import(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := dataset.OpenAll(t.Context(), dataset.Dir(o.Out), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
-	c, err := d.ReadCounters(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := d.Meta()
-	refs, err := d.LoadRequests(t.Context(), 0, m.Users)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range refs {
-		user, now, q := r.User[r.Index], r.TimeMS[r.Index], d.User(int(r.User[r.Index]))
-		var got []float32
-		for _, item := range r.Item[r.Offset[r.Index]:r.Offset[r.Index+1]] {
-			got = c.AppendUser(c.AppendItem(got, item, now), user, now)
-		}
-		n := len(m.Ranking.Counters)
-		if want := r.Counters[int(r.Offset[r.Index])*n : int(r.Offset[r.Index+1])*n]; !slices.Equal(got, want) {
-			t.Errorf("request %d: counters %v, want %v", r.Number(), got, want)
-		}
-		if got, want := q.SageVector(now, d.Vectors(), m.Positive), r.UserVectors[r.Index*m.VectorDim:][:m.VectorDim]; !slices.Equal(got, want) {
-			t.Errorf("request %d: user vector %v, want %v", r.Number(), got, want)
-		}
 	}
 }
 
@@ -145,9 +74,16 @@ func TestLongRequestsOutsideTheWindowAreAccepted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := m.Ranking; r.Requests != 3 || r.Impressions != 6 || r.Tables.Outside.Impressions != 3 {
+	if r := m.Ranking; r.Requests != 3 || r.Impressions != 6 || countStored(r) != 9 {
 		t.Errorf("ranking %+v: want 3 requests with 6 impressions, and 3 impressions outside", r)
 	}
+}
+
+func countStored(r *dataset.Ranking) (n int64) {
+	for _, day := range r.Archive.Days {
+		n += day.Impressions
+	}
+	return n
 }
 
 func TestLongRequestsOfVisitorsAreAccepted(t *testing.T) {

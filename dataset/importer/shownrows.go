@@ -10,19 +10,15 @@ import (
 	"os"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
-
-	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/internal/counter"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/internal/progress"
-	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
 // sortImpressions replaces the table impressions by the table shown, which has numbers for users,
 // items and surfaces, and is in the order of the users. The features go to a file instead, because
-// DuckDB needs gigabytes to sort hundreds of columns. It fits the encoding if there is none yet.
-func (w *rankingWriter) sortImpressions(ctx context.Context, m *dataset.Meta, features *featureFile) (err error) {
+// DuckDB needs gigabytes to sort hundreds of columns.
+func (w *rankingWriter) sortImpressions(ctx context.Context, features *featureFile) (err error) {
 	progress.Report(ctx, "sorting the impressions", 0, 0)
 	db, s := w.db, &w.source
 	err = db.exec(ctx,
@@ -36,20 +32,15 @@ func (w *rankingWriter) sortImpressions(ctx context.Context, m *dataset.Meta, fe
 	if s.Items, err = db.queryTexts(ctx, "SELECT id FROM shown_items ORDER BY idx"); err != nil {
 		return err
 	}
-	if s.Surfaces, err = db.queryTexts(ctx, "SELECT id FROM shown_surfaces ORDER BY idx"); err != nil {
+	surfaces, err := db.queryTexts(ctx, "SELECT id FROM shown_surfaces ORDER BY idx")
+	if err != nil {
 		return err
 	}
-	if s.Old == nil || s.Old.Meta().Ranking == nil {
-		heldout := fmt.Sprintf("SELECT id FROM shown_users WHERE substr(md5(id), 1, 16) < '%016x'", dataset.HeldoutLimit(m.Holdout))
-		isTraining := fmt.Sprintf("t >= %d AND t < %d AND u NOT IN (%s)", s.Window.StartMS, s.Window.CutMS, heldout)
-		if s.Window.Features, err = db.fitEncoding(ctx, w.table.features, isTraining); err != nil {
-			return err
-		}
-	}
+	w.surfaces = s.Names.AddAll(surfaces)
 	if err := db.exec(ctx, "SET preserve_insertion_order = true"); err != nil {
 		return err
 	}
-	reader := newFeatureReader(s.Window.Features, w.table.features, func(f *feature) bool { return f.isShown })
+	reader := newFeatureReader(&s.Names, w.table.features, func(f *feature) bool { return f.isShown })
 	if err := features.writeRows(ctx, db, reader); err != nil {
 		return err
 	}
@@ -72,7 +63,7 @@ type featureFile struct {
 const valuesAtATime = 1 << 22
 
 func (f *featureFile) writeRows(ctx context.Context, db *database, reader *featureReader) (err error) {
-	f.numbers, f.categories = reader.encoding.CountFeatures()
+	f.numbers, f.categories = len(reader.blankNumbers), len(reader.blankRows)
 	if f.record = make([]byte, 4*(f.numbers+f.categories)); len(f.record) == 0 {
 		return nil
 	}
@@ -128,8 +119,8 @@ func (f *featureFile) close() error {
 	return errors.Join(f.file.Close(), os.Remove(f.file.Name()))
 }
 
-// eachShownUser implements dataset.RankingSource.EachUser.
-func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile, use func(string, []dataset.Impression) error) error {
+// eachShownUser implements impressions.Source.EachUser.
+func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile, use func(string, []impressions.Impression) error) error {
 	chunks, err := w.db.divideUsers(ctx, "shown_users", chunkActions/4)
 	if err != nil {
 		return err
@@ -160,7 +151,7 @@ func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile
 				}
 				current = user
 			}
-			return rows.addRow(row, features)
+			return rows.addRow(row, w.surfaces, features)
 		})
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
@@ -174,13 +165,13 @@ func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile
 
 // listWindows returns, for each user of a chunk, the window in which a request must not last longer
 // than a day. It is empty for a user without actions, whose rows an import has always accepted.
-func (w *rankingWriter) listWindows(ctx context.Context, between string, count int) ([]*dataset.Ranking, error) {
+func (w *rankingWriter) listWindows(ctx context.Context, between string, count int) ([]*impressions.Window, error) {
 	if w.source.Old != nil {
-		return slices.Repeat([]*dataset.Ranking{&w.source.Window}, count), nil
+		return slices.Repeat([]*impressions.Window{&w.source.Window}, count), nil
 	}
-	var windows []*dataset.Ranking
+	var windows []*impressions.Window
 	query := "SELECT id IN (SELECT id FROM users) FROM shown_users WHERE idx " + between + " ORDER BY idx"
-	none := &dataset.Ranking{}
+	none := &impressions.Window{}
 	err := w.db.queryValues(ctx, query, func(row []driver.Value) error {
 		if hasActions := row[0].(bool); hasActions {
 			windows = append(windows, &w.source.Window)
@@ -196,7 +187,7 @@ func (w *rankingWriter) listWindows(ctx context.Context, between string, count i
 // together, and so do rows without one that have the same time. A request has the time of its first
 // row.
 type userRows struct {
-	shown      []dataset.Impression
+	shown      []impressions.Impression
 	numbers    []float32
 	categories []int32
 	pages      map[pageKey]*page
@@ -215,10 +206,7 @@ type page struct {
 	chunk           int64 // 0: the log names none
 }
 
-// hashName returns a number for the id of a request or a chunk, which is never 0.
-func hashName(name string) int64 { return int64(xxhash.Sum64String(spelling.Canonical(name)) | 1) }
-
-func (u *userRows) addRow(row []driver.Value, features *featureFile) (err error) {
+func (u *userRows) addRow(row []driver.Value, surfaces []int32, features *featureFile) (err error) {
 	timeMS := row[1].(int64)
 	key := pageKey{timeMS: timeMS}
 	if id, isNamed := row[5].(string); isNamed {
@@ -235,17 +223,17 @@ func (u *userRows) addRow(row []driver.Value, features *featureFile) (err error)
 	p.firstMS = min(p.firstMS, timeMS)
 	p.lastMS = max(p.lastMS, timeMS)
 	if name, isNamed := row[6].(string); isNamed {
-		p.chunk = min(hashName(name), cmp.Or(p.chunk, math.MaxInt64))
+		p.chunk = min(impressions.HashName(name), cmp.Or(p.chunk, math.MaxInt64))
 	}
 	u.pageOf = append(u.pageOf, p)
-	u.shown = append(u.shown, dataset.Impression{TimeMS: timeMS, Item: row[2].(int32), Surface: row[3].(int32), Labels: row[4].(int32)})
+	u.shown = append(u.shown, impressions.Impression{TimeMS: timeMS, Item: row[2].(int32), Surface: surfaces[row[3].(int32)], Labels: row[4].(int32)})
 	u.numbers, u.categories, err = features.appendRow(u.numbers, u.categories, row[7].(int64))
 	return err
 }
 
 // splitLongPages takes the rows outside the window out of each request that lasts longer than a
 // day. They keep their own times, and are no reason for an error.
-func (u *userRows) splitLongPages(window *dataset.Ranking) {
+func (u *userRows) splitLongPages(window *impressions.Window) {
 	inside := map[*page]*page{}
 	for i, p := range u.pageOf {
 		if p.lastMS-p.firstMS <= dayMS {
@@ -264,7 +252,7 @@ func (u *userRows) splitLongPages(window *dataset.Ranking) {
 }
 
 // finish returns the impressions of the rows so far. They are valid until the next call of addRow.
-func (u *userRows) finish(window *dataset.Ranking) ([]dataset.Impression, error) {
+func (u *userRows) finish(window *impressions.Window) ([]impressions.Impression, error) {
 	u.splitLongPages(window)
 	shown := u.shown
 	numbers, categories := len(u.numbers)/len(shown), len(u.categories)/len(shown)
@@ -276,8 +264,8 @@ func (u *userRows) finish(window *dataset.Ranking) ([]dataset.Impression, error)
 		}
 		x := &shown[i]
 		x.TimeMS = p.firstMS
-		x.Request = hashName(p.id)
-		x.Chunk = cmp.Or(p.chunk, int64(counter.At(uint64(x.Request), uint64(x.TimeMS))))
+		x.Key = impressions.HashName(p.id)
+		x.Chunk = cmp.Or(p.chunk, x.OwnChunk())
 		x.Numbers = u.numbers[i*numbers:][:numbers]
 		x.Categories = u.categories[i*categories:][:categories]
 	}

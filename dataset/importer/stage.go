@@ -34,11 +34,17 @@ func (db *database) stageRows(ctx context.Context, o *Options, relation string, 
 			return "", err
 		}
 	}
-	return db.stageColumns(ctx, relation, &optionColumn{option: "where", text: o.Where, otherwise: "true"}, append([]*optionColumn{
-		{as: "u", option: "user", text: o.User, isID: true}, {as: "t", option: "time", text: o.Time}, {as: "i", option: "item", text: o.Item, isID: true},
+	where := &optionColumn{option: "where", text: o.Where, otherwise: "true"}
+	user := &optionColumn{as: "u", option: "user", text: o.User, isID: true}
+	timeKind, err = db.stageColumns(ctx, relation, where, append([]*optionColumn{
+		user, {as: "t", option: "time", text: o.Time}, {as: "i", option: "item", text: o.Item, isID: true},
 		{as: "a", option: "action", text: o.Action, otherwise: quoteText(onlyType)}, {as: "d", option: "duration", text: o.Duration, otherwise: "'0'"},
 		{as: "s", option: "surface", text: o.Surface, otherwise: "''"},
 	}, more...))
+	if err == nil && o.Where != "" && (o.Requests != "" || db.hasDailyRequests) {
+		err = db.listUnwanted(ctx, o, user, where)
+	}
+	return timeKind, err
 }
 
 // stageColumns creates the relation staged with some columns of a relation. Times are text, dates

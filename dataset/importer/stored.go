@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,7 +44,9 @@ type stored struct {
 	// several.
 	FoundFormat string `json:"found_time_format,omitempty"`
 
-	// These say how impressions are read. Their labels and features are in dataset.Ranking.
+	// These say how impressions are read. The names of their labels and features are in
+	// dataset.Ranking, and Labels is set only if some are expressions.
+	Labels        []string      `json:"labels,omitempty"`
 	RequestID     string        `json:"request_id,omitempty"`
 	RequestShift  time.Duration `json:"request_shift_ns,omitempty"`
 	RequestTime   string        `json:"found_request_time,omitempty"` // column or expression
@@ -65,6 +68,9 @@ func storedOf(o *Options) stored {
 
 // rememberRequests stores how a table of impressions was read.
 func (s *stored) rememberRequests(o *Options, t *shownTable) {
+	if s.Labels = nil; !slices.Equal(o.Labels, nameLabels(o.Labels)) {
+		s.Labels = o.Labels
+	}
 	s.RequestID = o.RequestID
 	s.RequestShift = o.RequestShift
 	s.RequestTime = t.time

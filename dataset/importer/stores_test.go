@@ -72,7 +72,7 @@ func (*dyingStore) Delete(context.Context, string) error { return checkpoints.Er
 
 func TestUploadIsRepeated(t *testing.T) {
 	upload := func(store checkpoints.Store, text string) error {
-		_, err := importer.WriteToStore(t.Context(), store, func(dir string) (dataset.Meta, error) {
+		_, err := importer.WriteToStore(t.Context(), store, nil, func(dir string) (dataset.Meta, error) {
 			return dataset.Meta{}, errors.Join(os.Mkdir(dir, 0o700),
 				os.WriteFile(dir+"/z", []byte(text), 0o600), os.WriteFile(dir+"/"+dataset.MetaName, []byte(text), 0o600))
 		})

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/internal/contextio"
@@ -36,8 +38,11 @@ const maxDocument = 64 << 20
 func hashText(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
 
 // WriteToStore copies the data set that write makes in a temporary directory into a store that is
-// empty, or has only an unfinished upload of the same data set.
-func WriteToStore(ctx context.Context, store checkpoints.Store, write func(dir string) (dataset.Meta, error)) (meta dataset.Meta, err error) {
+// empty, or has only an unfinished upload of the same data set. The days of impressions that the
+// directory lacks come from the data set old, which may be nil if it lacks none.
+func WriteToStore(
+	ctx context.Context, store checkpoints.Store, old dataset.Source, write func(dir string) (dataset.Meta, error),
+) (meta dataset.Meta, err error) {
 	if _, err := readMark(ctx, store); err != nil {
 		return meta, err
 	}
@@ -50,7 +55,37 @@ func WriteToStore(ctx context.Context, store checkpoints.Store, write func(dir s
 	if meta, err = write(dir); err != nil {
 		return meta, err
 	}
-	return meta, uploadDir(ctx, store, dir)
+	return meta, uploadDir(ctx, store, dir, old, listShared(dir, &meta))
+}
+
+// listShared returns the files of a data set's days that its folder lacks.
+func listShared(dir string, m *dataset.Meta) []dataset.StoredFile {
+	if m.Ranking == nil || m.Ranking.Archive == nil {
+		return nil
+	}
+	return slices.DeleteFunc(m.Ranking.Archive.ListFiles(), func(f dataset.StoredFile) bool {
+		_, err := os.Stat(filepath.Join(dir, f.Name))
+		return err == nil
+	})
+}
+
+// copier is a store that can copy an object from another one by itself.
+type copier interface {
+	CopyFrom(ctx context.Context, from checkpoints.Store, name string, size int64) error
+}
+
+// copyShared copies a file from another data set. The bytes pass through this machine only if the
+// store cannot do that itself.
+func copyShared(ctx context.Context, store checkpoints.Store, old dataset.Source, f dataset.StoredFile) error {
+	to, canCopy := store.(copier)
+	if from, isStore := old.(checkpoints.Store); canCopy && isStore && to.CopyFrom(ctx, from, f.Name, f.Size) == nil {
+		return nil
+	}
+	content, err := dataset.Fetch(ctx, old, f)
+	if err != nil {
+		return err
+	}
+	return checkpoints.WriteObject(ctx, store, f.Name, content, false)
 }
 
 // readMark returns the mark of a store, which is empty for an empty store. It refuses a store with
@@ -96,9 +131,12 @@ func (m *mark) claimStore(ctx context.Context, store checkpoints.Store) error {
 	return err
 }
 
-// uploadDir copies the files of a data set into a store. Readers look for dataset.MetaName first,
-// so this file is copied last.
-func uploadDir(ctx context.Context, store checkpoints.Store, dir string) error {
+// copiesAtATime is the number of shared files that are copied together. Each takes a round trip.
+const copiesAtATime = 16
+
+// uploadDir copies the files of a data set into a store, and those that it shares with an old one.
+// Readers look for dataset.MetaName first, so this file is copied last.
+func uploadDir(ctx context.Context, store checkpoints.Store, dir string, old dataset.Source, shared []dataset.StoredFile) error {
 	text, err := os.ReadFile(filepath.Join(dir, dataset.MetaName))
 	if err != nil {
 		return err
@@ -118,11 +156,23 @@ func uploadDir(ctx context.Context, store checkpoints.Store, dir string) error {
 		return err
 	}
 	m.Files = append(m.Files, dataset.MetaName)
+	own := m.Files
+	for _, f := range shared {
+		m.Files = append(m.Files, f.Name)
+	}
 	if err := m.claimStore(ctx, store); err != nil {
 		return err
 	}
+	copies, copying := errgroup.WithContext(ctx)
+	copies.SetLimit(copiesAtATime)
+	for _, f := range shared {
+		copies.Go(func() error { return copyShared(copying, store, old, f) })
+	}
+	if err := copies.Wait(); err != nil {
+		return fmt.Errorf("copy the earlier days to %s: %w", store.URL(), err)
+	}
 	transfer := progress.NewTransfer(ctx, "uploading", total)
-	for _, name := range m.Files {
+	for _, name := range own {
 		if err := uploadFile(ctx, store, dir, name, transfer); err != nil {
 			return fmt.Errorf("upload %s to %s: %w", name, store.URL(), err)
 		}

@@ -5,16 +5,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // A ranker's window begins after the last action from which the import has computed item vectors,
 // and never moves: an earlier request could find its own label in a vector. The ranker trains up to
 // the window's cut, and is evaluated from there to its end. Later days move both.
+
+// CutLastDay as Options.RankCut keeps the last 24 hours of the impressions for the evaluation.
+const CutLastDay = "last-day"
 
 // planImport reads the impressions of an import, and chooses the window. It returns nil without the
 // option requests.
@@ -24,9 +30,8 @@ func (db *database) planImport(ctx context.Context, o *Options, m *dataset.Meta)
 	}
 	w := &rankingWriter{db: db, o: o}
 	w.table = shownTable{sources: []string{o.Requests}, features: listFeatures(o.Numbers, o.Categories)}
-	w.source.KeepMS = math.MinInt64
+	w.source.Labels = nameLabels(o.Labels)
 	r := &w.source.Window
-	r.Labels = o.Labels
 	var lastMS int64
 	var hasOnlyDates bool
 	query := fmt.Sprintf("SELECT coalesce(max(t) FILTER (t <= %d), %[1]d), bool_and(t %% %d = 0) FROM sorted", m.CutMS, dayMS)
@@ -61,7 +66,7 @@ func (w *rankingWriter) chooseWindow(ctx context.Context, cut string, oldLastMS 
 	switch {
 	case w.o.RankUntil != "":
 		r.UntilMS, _ = ParseTime(w.o.RankUntil) // checkTexts has refused other texts
-	case cut == CutAtEnd:
+	case cut == CutAtEnd || cut == CutLastDay:
 		r.UntilMS = endMS
 	case w.db.adding:
 		r.UntilMS = max(r.UntilMS, endMS)
@@ -69,6 +74,8 @@ func (w *rankingWriter) chooseWindow(ctx context.Context, cut string, oldLastMS 
 	switch cut {
 	case CutAtEnd:
 		r.CutMS = r.UntilMS
+	case CutLastDay:
+		r.CutMS = r.UntilMS - dayMS
 	case "":
 		r.CutMS = defaultCut()
 	default:
@@ -91,6 +98,11 @@ func (w *rankingWriter) checkImport(ctx context.Context) error {
 	if err := w.db.queryRow(ctx, query, &train, &evaluate); err != nil {
 		return err
 	}
+	if train == 0 && w.o.Cut == CutAtEnd {
+		return fmt.Errorf("cut %s: with the option requests, want a date that leaves some weeks of impressions after it. A ranker trains only on these, "+
+			"because the item vectors know the actions up to the cut. To use all actions anyway, import with that date and --rank-cut %[1]s, "+
+			"and then run data add without a source, which moves the cut to the end", CutAtEnd)
+	}
 	if train == 0 || evaluate == 0 && w.o.RankCut != CutAtEnd {
 		return fmt.Errorf("requests: %d impressions for training, from %s to %s, and %d for evaluation, to %s: want some of both, or --rank-cut %s. "+
 			"A ranker trains only on impressions after the option cut, because the item vectors know the actions up to it",
@@ -109,58 +121,48 @@ func (w *rankingWriter) checkImport(ctx context.Context) error {
 			return fmt.Errorf("requests: all %d impressions have an unknown %s, such as %q: want the ids of the log", all, c.kind, example)
 		}
 	}
-	if w.o.RankCut == CutAtEnd {
-		return w.checkFirstLabels(ctx)
-	}
 	return nil
 }
 
 // planRanking reads the impressions of an addition, and chooses the window. It returns nil if the
-// new data set has no ranker's tables: the old one has none, and there is no new impression.
+// new data set has no impressions.
 func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*rankingWriter, error) {
-	hasTables := a.old.Ranking != nil && a.old.Ranking.Tables != nil
-	if !hasTables && a.Requests == "" && a.DailyRequests == "" {
+	isAsked := a.Requests != "" || a.DailyRequests != ""
+	if !a.old.HasImpressions() && !isAsked {
 		return nil, nil
 	}
 	if a.old.Former != "" {
 		return nil, errors.New("requests: the data set was upgraded from version 1, whose users have another order: want a new import")
 	}
-	if err := g.old.UseKeptRequests(ctx); err != nil {
-		return nil, fmt.Errorf("requests: %w", err)
-	}
 	w := &rankingWriter{db: db, o: &a.Options, words: g.space.words}
 	w.table = shownTable{time: a.options.RequestTime, timeFormat: a.options.RequestFormat}
-	w.source = dataset.RankingSource{Old: g.old, IsErased: g.isErased, OpenEmbedder: a.OpenEmbedder, KeepMS: math.MinInt64}
 	lastMS, err := a.continueWindow(ctx, w, g)
-	if err != nil {
+	if isMissing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, object.ErrNotExist); isMissing && !isAsked {
+		g.say("requests", "left out, because this copy of the data set lacks their files; no ranker can be served on the result")
+		return nil, nil
+	} else if err != nil {
 		return nil, err
 	}
-	if a.Requests != "" {
-		w.table.sources = []string{a.Requests}
-	}
-	if a.DailyRequests != "" {
-		logs, err := a.chooseDailyRequests(ctx, g, max(lastMS, w.source.Window.StartMS))
-		if err != nil {
-			return nil, fmt.Errorf("daily-requests: %w", err)
-		}
-		w.table.sources = append(logs, w.table.sources...)
+	w.source.IsErased, w.source.OpenEmbedder, w.source.LeavesShared = g.isErased, a.OpenEmbedder, a.LeavesShared
+	if err := a.listRequestSources(ctx, w, g, lastMS); err != nil {
+		return nil, err
 	}
 	if err := w.readTables(ctx, g.isErased); err != nil {
 		return nil, err
 	}
-	if !hasTables && !w.hasRows {
-		if a.old.Ranking == nil {
-			g.say("warning", "there is no impression, so the options labels, numbers and categories are not stored; "+
-				"repeat them with the first impressions")
-		}
+	if w.source.Old == nil && !w.hasRows {
+		g.say("warning", "there is no impression, so the options labels, numbers and categories are not stored; "+
+			"repeat them with the first impressions")
 		return nil, nil
 	}
-	if was := g.old.Meta().Ranking; was != nil && was.Tables == nil {
-		g.say("warning", "the data set's earlier impressions lack those of visitors without an action, and of later items, "+
-			"so a ranker that trains on them predicts too many labels; a new import has them all")
+	if err := w.checkNewFeatures(); err != nil {
+		return nil, err
 	}
-	if !hasTables {
-		w.findStored = g.findUnlearned
+	if was := g.old.Meta().Ranking; was == nil || was.Tables == nil {
+		if w.findStored = g.findUnlearned; was != nil {
+			g.say("warning", "the data set's earlier impressions lack those of visitors without an action, and of later items, "+
+				"so a ranker that trains on them predicts too many labels; a new import has them all")
+		}
 	}
 	a.options.rememberRequests(&a.Options, &w.table)
 	if !w.hasRows && a.RankCut == "" && a.RankUntil == "" {
@@ -169,64 +171,92 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	// By default the evaluation keeps its length, so that the new days train in their turn.
 	r := &w.source.Window
 	evaluatedMS := r.UntilMS - r.CutMS
-	err = w.chooseWindow(ctx, cmp.Or(a.RankCut, a.options.RankCut), lastMS, func() int64 { return max(r.StartMS, r.UntilMS-evaluatedMS) })
-	if err == nil && g.old.Meta().Ranking == nil {
-		err = w.checkFirstLabels(ctx)
-	}
-	return w, err
+	return w, w.chooseWindow(ctx, cmp.Or(a.RankCut, a.options.RankCut), lastMS, func() int64 { return max(r.StartMS, r.UntilMS-evaluatedMS) })
 }
 
-// checkFirstLabels refuses the first impressions of a data set if none that trains has a label. All
-// later days would keep an encoding and scales that were fitted on next to nothing.
-func (w *rankingWriter) checkFirstLabels(ctx context.Context) error {
-	r := &w.source.Window
-	var hasLabel bool
-	query := fmt.Sprintf("SELECT EXISTS (FROM impressions WHERE l <> 0 AND t >= %d AND t < %d)", r.StartMS, r.CutMS)
-	if err := w.db.queryRow(ctx, query, &hasLabel); err != nil || hasLabel {
-		return err
+// listRequestSources gives a writer the files of impressions. lastMS is the time of the last
+// impression that the data set has.
+func (a *addition) listRequestSources(ctx context.Context, w *rankingWriter, g *growth, lastMS int64) error {
+	if a.DailyRequests != "" {
+		logs, err := a.chooseDailyRequests(ctx, g, max(lastMS, w.source.StartMS))
+		if err != nil {
+			return fmt.Errorf("daily-requests: %w", err)
+		}
+		w.table.sources = logs
 	}
-	return fmt.Errorf("requests: no impression for training, from %s to %s, has a label, and the first impressions fix how all later rankers "+
-		"read features and counters: want them together with those of later days, or an import with an earlier cut",
-		formatTime(r.StartMS), formatTime(r.CutMS))
+	if a.Requests != "" {
+		w.table.sources = append(w.table.sources, a.Requests)
+	}
+	return nil
 }
 
-// continueWindow gives a writer the window, the labels and the features of the old data set. If
-// that had no impressions, they come from the options. lastMS is the time of its last impression.
+// checkNewFeatures refuses a new feature that no table has supplied.
+func (w *rankingWriter) checkNewFeatures() error {
+	for _, f := range w.table.features {
+		if !f.isFixed && !f.isShown && !f.isListed {
+			return fmt.Errorf("%s %q: the data set lacks this column, and there is no new impression: want it with the first impressions that have it", f.option(), f.name)
+		}
+	}
+	if w.o.Position != "" && !strings.EqualFold(w.o.Position, w.table.position) {
+		return fmt.Errorf("position %q: there is no new impression: want it with impressions that have this column", w.o.Position)
+	}
+	return nil
+}
+
+// continueWindow gives a writer the window, the labels and the features of the old data set, and
+// the further features of the options. lastMS is the time of its last impression.
 func (a *addition) continueWindow(ctx context.Context, w *rankingWriter, g *growth) (lastMS int64, err error) {
-	old, r := g.old.Meta(), &w.source.Window
-	if old.Ranking == nil {
-		r.Labels = a.Labels
-		r.StartMS = g.findWindowStart()
-		r.CutMS, r.UntilMS = r.StartMS, r.StartMS
+	if err := g.old.UseKeptRequests(ctx); err != nil {
+		return 0, fmt.Errorf("requests: %w", err)
+	}
+	s := &w.source
+	if g.old.Meta().Ranking == nil {
+		s.Labels, s.StartMS = nameLabels(a.Labels), g.findWindowStart()
+		s.CutMS, s.UntilMS = s.StartMS, s.StartMS
 		w.table.features = listFeatures(a.Numbers, a.Categories)
 		return math.MinInt64, a.checkLabels()
 	}
-	r.Labels = old.Ranking.Labels
-	r.Features = old.Ranking.Features
-	r.CutMS, r.UntilMS = old.Ranking.CutMS, old.Ranking.UntilMS
-	var names []string
-	for _, f := range r.Features.ListFeatures() {
-		names = append(names, f.Name)
-	}
-	numbers, _ := r.Features.CountFeatures()
-	for _, c := range []struct {
-		option      string
-		given, kept []string
-	}{{"labels", a.Labels, r.Labels}, {"numbers", a.Numbers, names[:numbers]}, {"categories", a.Categories, names[numbers:]}} {
-		if len(c.given) > 0 && !slices.EqualFunc(c.given, c.kept, strings.EqualFold) {
-			return 0, fmt.Errorf("%s %q: the data set has %q, which its rankers read: want these, none, or a new import", c.option, c.given, c.kept)
+	*s = *impressions.Continue(g.old)
+	if given := nameLabels(a.Labels); len(given) > 0 && !slices.EqualFunc(given, s.Labels, strings.EqualFold) {
+		return 0, fmt.Errorf("labels %q: the data set has %q, which its rankers read: want these, none, or a new import", given, s.Labels)
+	} else if len(given) == 0 {
+		if a.Labels = a.options.Labels; a.Labels == nil {
+			a.Labels = s.Labels
 		}
 	}
-	a.Labels = r.Labels
-	w.table.features = listFeatures(names[:numbers], names[numbers:])
-	for i, f := range r.Features.ListFeatures() {
-		w.table.features[i].isShown = f.InImpressions
-		w.table.features[i].isListed = f.InCatalogue
-		w.table.features[i].isFixed = true
+	a.Numbers, a.Categories = appendNewNames(s.Numbers, a.Numbers), appendNewNames(s.Categories, a.Categories)
+	if err := a.checkFeatures(); err != nil {
+		return 0, err
 	}
-	r.StartMS, lastMS, err = g.old.FindShownSpan(ctx)
-	r.StartMS = min(r.StartMS, r.CutMS)
+	w.table.features, w.table.position = listFeatures(a.Numbers, a.Categories), s.Position
+	for i := range w.table.features {
+		f, columns := &w.table.features[i], s.Categories
+		if f.isNumber {
+			columns = s.Numbers
+		}
+		if f.isFixed = f.index < len(columns); f.isFixed {
+			c := columns[f.index]
+			f.isShown, f.isListed, f.afterMS = c.InImpressions, c.InCatalogue, c.AfterMS
+			f.isOptional = c.Name == s.Position
+		}
+	}
+	s.StartMS, lastMS, err = impressions.FindSpan(ctx, g.old)
+	s.StartMS = min(s.StartMS, s.CutMS)
+	w.table.oldLastMS = max(lastMS, 1)
 	return lastMS, err
+}
+
+// appendNewNames returns the names of some columns, and then the given ones that they lack.
+func appendNewNames(columns []dataset.ArchiveColumn, given []string) (names []string) {
+	for _, c := range columns {
+		names = append(names, c.Name)
+	}
+	for _, name := range given {
+		if dataset.FindColumn(columns, name) < 0 {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // findWindowStart returns the first time at which a ranker may see all actions from which the

@@ -74,28 +74,23 @@ func Write(dir string, o Options) (dataset.Meta, error) {
 	if err != nil {
 		return m, fmt.Errorf("synthesise data set: %w", err)
 	}
-	if err := writeAll(w, &o, dir, &m); err != nil {
+	if err := writeAll(w, &o); err != nil {
 		return m, fmt.Errorf("synthesise data set: %w (close: %v)", err, w.Abort())
 	}
-	return w.Close(context.Background())
+	if m, err = w.Close(context.Background()); err != nil || o.Requests == 0 {
+		return m, err
+	}
+	return o.writeRequests(dir, &m)
 }
 
-func writeAll(w *dataset.Writer, o *Options, dir string, m *dataset.Meta) error {
+func writeAll(w *dataset.Writer, o *Options) error {
 	if err := o.writeItems(w); err != nil {
 		return err
 	}
-	users := sortedUsers(o.Users)
-	for _, u := range users {
+	for _, u := range sortedUsers(o.Users) {
 		if err := w.User(o.drawUser(u)); err != nil {
 			return err
 		}
-	}
-	if o.Requests > 0 {
-		r, err := o.writeRequests(dir, m, users)
-		if err != nil {
-			return err
-		}
-		w.SetRanking(r)
 	}
 	return w.Vectors(o.drawVectors(), "synthetic: topic and noise")
 }
@@ -103,7 +98,7 @@ func writeAll(w *dataset.Writer, o *Options, dir string, m *dataset.Meta) error 
 func (o *Options) writeItems(w *dataset.Writer) error {
 	for i := range o.Items {
 		topic := i % o.Topics
-		if err := w.Item(fmt.Sprintf("item%05d", i), fmt.Sprintf("topic%d thing %d", topic, i), fmt.Sprintf("topic%d", topic)); err != nil {
+		if err := w.Item(itemID(i), fmt.Sprintf("topic%d thing %d", topic, i), fmt.Sprintf("topic%d", topic)); err != nil {
 			return err
 		}
 	}
@@ -151,6 +146,8 @@ func (o *Options) favouritesOf(u int) [2]int {
 	key := counter.Key(o.Seed, counter.Label, uint64(u))
 	return [2]int{counter.Below(key, 1, o.Topics), counter.Below(key, 2, o.Topics)}
 }
+
+func itemID(i int) string { return fmt.Sprintf("item%05d", i) }
 
 func userID(u int) string { return fmt.Sprintf("user%06d", u) }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -102,66 +101,17 @@ func TestVisits(t *testing.T) {
 	}
 }
 
-// openRequests writes a data set with ranking requests of each user, and opens all of the data set.
-func openRequests(t *testing.T, dir string, requests int) (dataset.Meta, *dataset.Dataset) {
-	t.Helper()
-	m, err := synth.Write(dir, synth.Options{Requests: requests})
+// TestRequests checks the window: of 20 evenly spread requests of a user, 10 train.
+func TestRequests(t *testing.T) {
+	dir := t.TempDir()
+	m, err := synth.Write(dir, synth.Options{Requests: 20})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := dataset.OpenAll(t.Context(), dataset.Dir(dir), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return m, d
-}
-
-// TestCutRequests checks the copy whose rankers are judged on the last days before the evaluation.
-func TestCutRequests(t *testing.T) {
-	from, to := t.TempDir(), filepath.Join(t.TempDir(), "cut")
-	m, d := openRequests(t, from, 20)
-	if _, err := dataset.CutRequests(t.Context(), d, from, to, m.CutMS); err == nil {
-		t.Error("no error for a cut without requests before it")
-	}
-	half := m.CutMS + (m.Ranking.CutMS-m.CutMS)/2
-	cut, err := dataset.CutRequests(t.Context(), d, from, to, half)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, err := range dataset.Check(t.Context(), dataset.Dir(to)) {
+	for _, err := range dataset.Check(t.Context(), dataset.Dir(dir)) {
 		t.Error(err)
 	}
-	// Of 20 evenly spread requests of a user, 10 are before the first cut, and 5 of them train.
-	if r := cut.Ranking; r.Requests != 200*10 || r.UntilMS != m.Ranking.CutMS || r.TrainRequests != (200-cut.HeldoutUsers)*5 {
-		t.Errorf("%d requests, %d for training, until %d", r.Requests, r.TrainRequests, r.UntilMS)
-	}
-}
-
-// TestAddRepresentation checks the copy with more user vectors, and then damages the vectors of the
-// items in the same space.
-func TestAddRepresentation(t *testing.T) {
-	from, to := t.TempDir(), filepath.Join(t.TempDir(), "more")
-	m, d := openRequests(t, from, 4)
-	zeros := func(rows int) dataset.Vectors {
-		return dataset.Vectors{Rows: rows, Cols: 2, Data: make([]float32, 2*rows)}
-	}
-	flat := &dataset.Representation{Name: "flat", Users: zeros(m.Ranking.Requests), Items: zeros(m.ForRanker().Items)}
-	more, err := dataset.AddRepresentation(t.Context(), d, to, flat)
-	if err != nil || more.Ranking.UserNames() != "pinnersage, flat" {
-		t.Fatalf("the copy has the vectors %s, %v", more.Ranking.UserNames(), err)
-	}
-	if problems := dataset.Check(t.Context(), dataset.Dir(to)); len(problems) > 0 {
-		t.Errorf("problems %v", problems)
-	}
-	if err := os.Truncate(filepath.Join(to, "requests", "flat.safetensors"), 100); err != nil {
-		t.Fatal(err)
-	}
-	if problems := dataset.Check(t.Context(), dataset.Dir(to)); len(problems) != 1 || !strings.Contains(problems[0].Error(), "flat.safetensors: truncated") {
-		t.Errorf("problems %v; want that the item vectors are truncated", problems)
+	if r := m.Ranking; r.Requests != 200*20 || r.TrainRequests != (200-m.HeldoutUsers)*10 {
+		t.Errorf("%d requests, %d for training", r.Requests, r.TrainRequests)
 	}
 }

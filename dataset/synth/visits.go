@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 )
 
@@ -45,67 +46,54 @@ func WriteVisits(dir string, v Visits) (m dataset.Meta, err error) {
 	if err != nil {
 		return m, fmt.Errorf("synthesise visits: %w", err)
 	}
-	if err := v.writeAll(w, dir, m.CutMS); err != nil {
+	o := Options{Users: v.Users, Items: visitItems, Topics: visitTopics, Dim: 2 * visitTopics, Seed: v.Seed, Plain: true}
+	if err := v.writeClicks(w, &o); err != nil {
 		return m, fmt.Errorf("synthesise visits: %w (close: %v)", err, w.Abort())
 	}
-	return w.Close(context.Background())
+	if m, err = w.Close(context.Background()); err != nil {
+		return m, err
+	}
+	s := &impressions.Source{
+		Window:  impressions.Window{StartMS: m.CutMS, CutMS: StartMS + visitJudge*dayMS, UntilMS: StartMS + visitDays*dayMS},
+		Labels:  []string{"click"},
+		Numbers: []dataset.ArchiveColumn{{Feature: dataset.Feature{Name: "quality", InImpressions: true}}},
+	}
+	return o.writeImpressions(dir, s, func(u int) []impressions.Impression { return v.drawVisitor(u).shown })
 }
 
-func (v *Visits) writeAll(w *dataset.Writer, dir string, cutMS int64) error {
-	o := Options{Items: visitItems, Topics: visitTopics, Dim: 2 * visitTopics, Seed: v.Seed, Plain: true}
+func (v *Visits) writeClicks(w *dataset.Writer, o *Options) error {
 	if err := o.writeItems(w); err != nil {
 		return err
 	}
-	requests, err := dataset.NewRequestWriter(dir, dataset.Ranking{
-		CutMS: StartMS + visitJudge*dayMS, UntilMS: StartMS + visitDays*dayMS, Labels: []string{"click"}, Surfaces: []string{"home"},
-		Interests: visitTopics, Counters: []string{"item_rate_click"}, Users: []dataset.UserVector{{Name: "taste", Dim: o.Dim}},
-	}, 0)
-	if err != nil {
-		return err
-	}
-	for index, u := range sortedUsers(v.Users) {
-		user := v.newVisitor(u)
-		for day := range visitDays {
-			if user.draw.unit() < visitShare {
-				user.addVisit(day)
-			}
-		}
-		if err := w.User(o.makeSequence(userID(u), user.clicks)); err != nil {
+	for _, u := range sortedUsers(v.Users) {
+		if err := w.User(o.makeSequence(userID(u), v.drawVisitor(u).clicks)); err != nil {
 			return err
 		}
-		for _, r := range user.requests {
-			if r.TimeMS < cutMS {
-				continue
-			}
-			r.User, r.UserVectors = index, user.taste(o.Dim)
-			if err := requests.Add(&r); err != nil {
-				return err
-			}
-		}
 	}
-	ranking, err := requests.Close()
-	if err != nil {
-		return err
-	}
-	w.SetRanking(ranking)
 	return w.Vectors(o.drawVectors(), "synthetic: topic and noise")
 }
 
 // visitor is a user of the log of visits.
 type visitor struct {
-	draw     stream
-	quality  func(item int) float64
-	own      []int32 // topics of lasting interest
-	clicks   []row
-	requests []dataset.Request
+	draw    stream
+	quality func(item int) float64
+	own     []int32 // topics of lasting interest
+	clicks  []row
+	shown   []impressions.Impression // from the cut on
 }
 
-func (v *Visits) newVisitor(u int) *visitor {
+func (v *Visits) drawVisitor(u int) *visitor {
 	key := counter.Key(v.Seed, counter.Label, uint64(u))
-	return &visitor{
+	user := &visitor{
 		draw: stream{key: key}, own: counter.Perm(counter.Mix(key), visitTopics)[:ownTopics],
 		quality: func(item int) float64 { return 2*counter.Unit(counter.Key(v.Seed, counter.Label), uint64(item)) - 1 },
 	}
+	for day := range visitDays {
+		if user.draw.unit() < visitShare {
+			user.addVisit(day)
+		}
+	}
+	return user
 }
 
 // addVisit draws the requests and clicks of a visit.
@@ -119,9 +107,9 @@ func (v *visitor) addVisit(day int) {
 	for k := range count {
 		now += int64(1+v.draw.below(10)) * 60 * 1000
 		r := v.showItems(now, visitShown, intention, chosenShare)
-		for i, item := range r.Item {
-			if r.Labels[i] == 1 {
-				v.clicks = append(v.clicks, row{time: now + int64(i+1)*1000, item: item})
+		for i, x := range r {
+			if x.Labels == 1 {
+				v.clicks = append(v.clicks, row{time: now + int64(i+1)*1000, item: x.Item})
 			}
 		}
 		if day >= visitJudge {
@@ -130,14 +118,15 @@ func (v *visitor) addVisit(day int) {
 			}
 			r = v.showItems(now, judgeShown, intention, 0)
 		}
-		v.requests = append(v.requests, r)
+		if day >= visitCut {
+			v.shown = append(v.shown, r...)
+		}
 	}
 }
 
 // showItems draws a request of up to count items, and its clicks. The share chosen of the items fit
 // the user: two thirds of them the lasting interests, and the others the intention.
-func (v *visitor) showItems(now int64, count int, intention int32, chosen float64) dataset.Request {
-	r := dataset.Request{TimeMS: now, Chunk: now}
+func (v *visitor) showItems(now int64, count int, intention int32, chosen float64) (r []impressions.Impression) {
 	for range count {
 		topic := int32(v.draw.below(visitTopics))
 		if draw := v.draw.unit(); draw < chosen*2/3 {
@@ -146,7 +135,7 @@ func (v *visitor) showItems(now int64, count int, intention int32, chosen float6
 			topic = intention
 		}
 		item := topic + visitTopics*int32(v.draw.below(visitItems/visitTopics))
-		if slices.Contains(r.Item, item) {
+		if slices.ContainsFunc(r, func(x impressions.Impression) bool { return x.Item == item }) {
 			continue
 		}
 		logit := v.quality(int(item)) - 2.2
@@ -156,23 +145,14 @@ func (v *visitor) showItems(now int64, count int, intention int32, chosen float6
 		if topic == intention {
 			logit += 2
 		}
-		label := int32(0)
+		x := newImpression(now, item)
+		x.Numbers = []float32{float32(v.quality(int(item)))}
 		if v.draw.unit() < 1/(1+math.Exp(-logit)) {
-			label = 1
+			x.Labels = 1
 		}
-		r.Item, r.Surface, r.Labels = append(r.Item, item), append(r.Surface, 0), append(r.Labels, label)
-		r.Counters = append(r.Counters, float32(v.quality(int(item))))
+		r = append(r, x)
 	}
 	return r
-}
-
-// taste returns the direction of the lasting interests.
-func (v *visitor) taste(dim int) []float32 {
-	x := make([]float32, dim)
-	for _, topic := range v.own {
-		x[topic] = float32(1 / math.Sqrt(ownTopics))
-	}
-	return x
 }
 
 // stream has random numbers that depend only on the key.

@@ -35,13 +35,16 @@ type Ranker struct {
 	Cross     int     `yaml:"cross" json:"cross"`     // cross layers (DCN v2)
 	Hidden    int     `yaml:"hidden" json:"hidden"`   // width of the first layer behind them
 	Dropout   float64 `yaml:"dropout" json:"dropout"` // [0, 1)
+	// Encoding is the packed dataset.Encoding of the ranker that this job forks or starts from.
+	// Submitting the job fills it in. It follows from that checkpoint, and is no part of the digest.
+	Encoding string `yaml:"encoding" json:"encoding,omitempty"`
 }
 
 // DefaultRanker returns the ranker of a job file that changes nothing.
 func DefaultRanker() Ranker {
 	return Ranker{
 		User: "pinnersage", Past: 100, Match: true, Tower: TowerMean, Width: 32, Heads: 2, Layers: 2,
-		MaskHours: 24, Cross: 2, Hidden: 128, Dropout: .1,
+		Cross: 2, Hidden: 128, Dropout: .1,
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
@@ -105,10 +106,11 @@ func (o *PlacementOptions) writeUntrainedRanker(ctx context.Context, dir string,
 }
 
 func initRanker(what job.What, meta dataset.Meta) (_ *model.Ranker, params []checkpoints.Tensor, err error) {
-	ranker, err := model.NewRanker(what, meta)
+	m, err := model.NewTrainable(what, meta)
 	if err != nil {
 		return nil, nil, exitcode.With(exitcode.Input, err)
 	}
+	ranker := m.(*model.Ranker)
 	values := make([]float32, ranker.Size())
 	for _, t := range ranker.Tensors() {
 		params = append(params, checkpoints.Tensor{Name: t.Name, Shape: t.Shape, Data: values[t.Offset:][:t.Len()]})
@@ -177,7 +179,7 @@ func (o *PlacementOptions) countRows(ctx context.Context, what job.What, rows []
 	}
 	defer func() { err = errors.Join(err, c.host.Close()) }()
 	for i := range rows {
-		request := makeBlankRequest(data.Meta(), what.Ranker, rows[i].Actions, rows[i].Candidates)
+		request := makeBlankRequest(data.Meta(), c.ranker.Encoding(), what.Ranker, rows[i].Actions, rows[i].Candidates)
 		if err := c.countRequest(ctx, &rows[i], request); err != nil {
 			return err
 		}
@@ -186,18 +188,21 @@ func (o *PlacementOptions) countRows(ctx context.Context, what job.What, rows []
 }
 
 // makeBlankRequest returns a request whose values are all 0. Counts depend only on its sizes.
-func makeBlankRequest(meta dataset.Meta, ranker recspec.Ranker, actions, candidates int) *dataset.RequestBatch {
+func makeBlankRequest(meta dataset.Meta, e *dataset.Encoding, ranker recspec.Ranker, actions, candidates int) *impressions.Batch {
 	actions = min(actions, ranker.Past)
-	numbers, categories := meta.Ranking.Features.CountFeatures()
-	user, _, _ := meta.Ranking.FindUser(ranker.User)
-	b := &dataset.RequestBatch{
-		Request: []int32{0}, Offset: []int32{0, int32(candidates)}, PastOffset: []int32{0, int32(actions)},
+	numbers, categories := e.Features.CountFeatures()
+	user, _ := meta.Ranking.FindUser(ranker.User)
+	b := &impressions.Batch{
+		Request: []uint64{0}, Offset: []int32{0, int32(candidates)}, PastOffset: []int32{0, int32(actions)},
 		Item: make([]int32, candidates), Surface: make([]int32, candidates), Labels: make([]int32, candidates),
-		Counters:   make([]float32, candidates*len(meta.Ranking.Counters)),
+		Counters:   make([]float32, candidates*len(e.Counters)),
 		Numbers:    make([]float32, candidates*numbers),
 		Categories: make([]int32, candidates*categories),
 		UserVector: make([]float32, user.Dim),
 		PastItem:   make([]int32, actions), PastAction: make([]int32, actions), PastAgeMS: make([]int64, actions),
+	}
+	if e.Positions != nil {
+		b.Position = make([]int32, candidates)
 	}
 	if meta.Durations {
 		b.PastDuration = make([]float32, actions)
@@ -213,7 +218,7 @@ type requestCounter struct {
 	gpu, host device.Device
 }
 
-func (c *requestCounter) countRequest(ctx context.Context, row *PlacementRow, request *dataset.RequestBatch) (err error) {
+func (c *requestCounter) countRequest(ctx context.Context, row *PlacementRow, request *impressions.Batch) (err error) {
 	reporter, ok := device.As[device.LaunchReporter](c.gpu)
 	if !ok {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("--device %s launches no kernels: want a GPU, such as cuda:0", c.gpu.Name()))

@@ -7,10 +7,12 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
 	"github.com/ringleader-dev/ringleader/recommender/recsource"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 	"github.com/ringleader-dev/ringleader/worker/device/timed"
@@ -87,7 +89,12 @@ func (o *Common) openTraining(
 		return nil, err
 	}
 	if what.Task == recspec.TaskRank {
-		w.sizeOf, err = sizeRankerSteps(ctx, ds, what)
+		var log *impressions.Log
+		if log, err = impressions.Open(ctx, ds); err != nil {
+			return nil, err
+		}
+		w.closeData = func() { _ = errors.Join(log.Close(), closeData()) }
+		w.sizeOf, err = sizeRankerSteps(ctx, log, what)
 	} else {
 		w.sizeOf, err = sizeSequenceSteps(ctx, ds, what)
 	}
@@ -112,17 +119,22 @@ func sizeSequenceSteps(ctx context.Context, ds *dataset.Dataset, what job.What) 
 
 // sizeRankerSteps returns a function that measures the steps of a ranker. It counts a request as a
 // user, and a past action as a token.
-func sizeRankerSteps(ctx context.Context, ds *dataset.Dataset, what job.What) (func(ringleader.Step) stepSize, error) {
-	sampler, err := dataset.NewRequestSampler(ds, what)
+func sizeRankerSteps(ctx context.Context, log *impressions.Log, what job.What) (func(ringleader.Step) stepSize, error) {
+	r, err := ranker.OpenForTraining(ctx, log, what)
 	if err != nil {
 		return nil, err
 	}
+	reader, err := log.NewReader(r.Packer, what.Ranker.User)
+	if err != nil {
+		return nil, err
+	}
+	sampler := impressions.NewSampler(reader, what)
 	for shard := range ringleader.Shard(what.Shards) {
 		if err := sampler.OpenShards(ctx, shard); err != nil {
 			return nil, err
 		}
 	}
-	var b dataset.RequestBatch
+	var b impressions.Batch
 	return func(step ringleader.Step) (s stepSize) {
 		for shard := range ringleader.Shard(what.Shards) {
 			before := cpuTime()

@@ -15,9 +15,12 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
 
@@ -125,22 +128,27 @@ func lastEvaluated(t *testing.T, data, checkpoint string) (q evaluatedRequest, c
 	d := openData(t, data)
 	c, err := open.Stores{}.LoadCheckpointWithJob(t.Context(), checkpoint, io.Discard)
 	noError(t, err)
-	shown, err := ranking.Load(t.Context(), d)
+	log, err := impressions.Open(t.Context(), d)
+	noError(t, err)
+	defer func() { noError(t, log.Close()) }()
+	shown, err := ranking.Load(t.Context(), log, ranking.Selection{})
+	noError(t, err)
+	trained, err := shown.OpenRanker(t.Context(), ranker.Trained{What: c.Job.What})
 	noError(t, err)
 	dev, err := cpu.Open(cpu.Options{})
 	noError(t, err)
 	defer func() { noError(t, dev.Close()) }()
-	scores, err := shown.Score(t.Context(), d, c.Job.What, c.State.Params, dev)
+	scores, err := shown.Score(t.Context(), trained, c.State.Params, dev, ranking.Hourly)
 	noError(t, err)
-	requests, err := d.LoadRequests(t.Context(), 0, d.Meta().Users)
+	g, err := log.LoadRequests(t.Context(), dataset.UserRange{To: d.Meta().Users}, shown.Meta.CutMS, shown.Meta.UntilMS)
 	noError(t, err)
-	r, clicks := requests[len(requests)-1], map[string]float64{}
-	items, surfaces := r.Item[r.Offset[r.Index]:r.Offset[r.Index+1]], r.Surface[r.Offset[r.Index]:r.Offset[r.Index+1]]
+	r, clicks := g.Requests[len(g.Requests)-1], map[string]float64{}
+	items := r.AppendItems(nil)
 	logits := scores.Logits[len(scores.Logits)-len(items)*len(shown.Meta.Labels):]
-	q.TimeMS, q.body.User, q.body.Surface = r.TimeMS[r.Index], d.User(int(r.User[r.Index])).ID, shown.Meta.Surfaces[surfaces[0]]
+	q.TimeMS, q.body.User, q.body.Surface = r.TimeMS(), d.User(int(r.User)).ID, r.Surface(0)
 	for i, item := range items {
 		id, _, _ := d.Item(int(item))
-		if surfaces[i] == surfaces[0] && clicks[id] == 0 {
+		if r.Surface(i) == q.body.Surface && clicks[id] == 0 {
 			q.body.Candidates = append(q.body.Candidates, id)
 			clicks[id] = 1 / (1 + math.Exp(-float64(logits[i*len(shown.Meta.Labels)])))
 		}

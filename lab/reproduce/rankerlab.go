@@ -11,10 +11,12 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
@@ -59,7 +61,12 @@ func (o *Options) withRankerLab(
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
 	l.data = data
-	if l.shown, err = ranking.Load(ctx, data); err != nil {
+	shown, err := impressions.Open(ctx, data)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, shown.Close()) }()
+	if l.shown, err = ranking.Load(ctx, shown, ranking.Selection{}); err != nil {
 		return err
 	}
 	if l.dev, err = cpu.Open(cpu.Options{}); err != nil {
@@ -131,7 +138,11 @@ func (l *rankerLab) trainSeeds(ctx context.Context, a rankingArm) (trained []tra
 func (l *rankerLab) scoreSeeds(ctx context.Context, name string, trained []trainedRanker) (ranking.Ranker, error) {
 	out := ranking.Ranker{Name: name}
 	for _, t := range trained {
-		scores, err := l.shown.Score(ctx, l.data, t.what, t.state.Params, l.dev)
+		r, err := l.shown.OpenRanker(ctx, ranker.Trained{What: t.what})
+		if err != nil {
+			return out, fmt.Errorf("%s: %w", name, err)
+		}
+		scores, err := l.shown.Score(ctx, r, t.state.Params, l.dev, ranking.Hourly)
 		if err != nil {
 			return out, fmt.Errorf("%s: %w", name, err)
 		}

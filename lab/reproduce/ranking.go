@@ -12,8 +12,10 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
 
 // RankingTable is the name of the table that RunRanking makes. It is the offline analogue of the
@@ -99,7 +101,7 @@ func (l *rankerLab) compareArms(ctx context.Context, arms []rankingArm) (*Rankin
 		}
 		rankers = append(rankers, ranking.Ranker{Name: s.Name, Seeds: []*ranking.Scores{s}})
 	}
-	popular, err := l.shown.Popularity()
+	popular, err := l.shown.Popularity(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -171,14 +173,22 @@ func (o *Options) addLongTermVectors(ctx context.Context, folder string, log io.
 
 // cutValidationDays writes a copy of a data set, which ends where the evaluation begins. Rankers
 // are judged on its last days.
-func (o *Options) cutValidationDays(ctx context.Context, from, folder string) error {
+func (o *Options) cutValidationDays(ctx context.Context, from, folder string) (err error) {
 	data, closeData, err := o.Opener.OpenData(ctx, from)
 	if err != nil {
 		return err
 	}
-	cut := data.Meta().Ranking.CutMS - int64(o.ValidationDays*24*60*60*1000)
-	if _, err = dataset.CutRequests(ctx, data, from, folder, cut); err != nil {
-		err = exitcode.With(exitcode.Usage, fmt.Errorf("--validation-days %g: %w", o.ValidationDays, err))
+	defer func() { err = errors.Join(err, closeData()) }()
+	meta := data.Meta()
+	cutMS := meta.Ranking.CutMS - int64(o.ValidationDays*24*60*60*1000)
+	if cutMS <= meta.WindowStartMS() {
+		return exitcode.With(exitcode.Usage, fmt.Errorf("--validation-days %g: want fewer days than the rankers train on, from %s to %s",
+			o.ValidationDays, dataset.FormatTime(meta.WindowStartMS()), dataset.FormatTime(meta.Ranking.CutMS)))
 	}
-	return errors.Join(err, closeData())
+	dev, err := cpu.Open(cpu.Options{})
+	if err != nil {
+		return err
+	}
+	_, err = recommend.RewriteImpressions(ctx, data, folder, dev, func(s *impressions.Source) { s.CutMS, s.UntilMS = cutMS, s.CutMS })
+	return errors.Join(err, dev.Close())
 }

@@ -205,7 +205,7 @@ func TestVisitJobs(t *testing.T) {
 		noError(t, os.WriteFile(file, fmt.Appendf(nil, rankingJob, 1, 1, tower.settings), 0o644))
 		spec, _, err := o.Opener.LoadJob(t.Context(), file, []string{"what.data=" + data})
 		noError(t, err)
-		if _, err := model.NewRanker(spec.What, meta); err != nil {
+		if _, err := model.NewTrainable(spec.What, meta); err != nil {
 			t.Errorf("%s: %v", tower.name, err)
 		}
 	}

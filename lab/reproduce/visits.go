@@ -22,8 +22,8 @@ const visitUsers = 400
 // visitTowers are the rankers, each of which is trained without and with the mask. TransAct reads
 // only the last 20 clicks, which saves time: a visit has 17 on average.
 var visitTowers = []rankingArm{
-	{name: "match counts", settings: "user: taste, tower: mean, match: true"},
-	{name: "TransAct", settings: "user: taste, tower: transact, match: false, past: 20"},
+	{name: "match counts", settings: "user: pinnersage, tower: mean, match: true"},
+	{name: "TransAct", settings: "user: pinnersage, tower: transact, match: false, past: 20"},
 }
 
 // visitDelays are the times after which the evaluated rankers know an action.
@@ -87,7 +87,7 @@ func (l *rankerLab) compareMasks(ctx context.Context, tower rankingArm) (parts [
 			rankers = append(rankers, r)
 		}
 		r := l.shown.Compare(fmt.Sprintf("visits, %s, actions known after %g h", tower.name, delay.Hours()), rankers...)
-		if err := l.shown.AddLists(ctx, r, l.data, rankers...); err != nil {
+		if err := l.shown.AddLists(ctx, r, rankers...); err != nil {
 			return nil, err
 		}
 		parts = append(parts, r)

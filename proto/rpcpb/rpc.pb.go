@@ -10,11 +10,12 @@
 package rpcpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1920,6 +1921,8 @@ type Prepared struct {
 	Corrections     string       `protobuf:"bytes,170,opt,name=corrections,proto3" json:"corrections,omitempty"`                                // what.program.corrections
 	OpenedIn        string       `protobuf:"bytes,180,opt,name=opened_in,json=openedIn,proto3" json:"opened_in,omitempty"`                      // with pin: as in StoredFiles
 	RelativePaths   string       `protobuf:"bytes,181,opt,name=relative_paths,json=relativePaths,proto3" json:"relative_paths,omitempty"`       // with pin: as in StoredFiles
+	DataVersion     int32        `protobuf:"varint,190,opt,name=data_version,json=dataVersion,proto3" json:"data_version,omitempty"`            // what.data_version
+	Encoding        string       `protobuf:"bytes,191,opt,name=encoding,proto3" json:"encoding,omitempty"`                                      // what.ranker.encoding
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2139,6 +2142,20 @@ func (x *Prepared) GetOpenedIn() string {
 func (x *Prepared) GetRelativePaths() string {
 	if x != nil {
 		return x.RelativePaths
+	}
+	return ""
+}
+
+func (x *Prepared) GetDataVersion() int32 {
+	if x != nil {
+		return x.DataVersion
+	}
+	return 0
+}
+
+func (x *Prepared) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
 	}
 	return ""
 }
@@ -3860,7 +3877,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xd2\x06\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x93\a\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3897,7 +3914,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12!\n" +
 	"\vcorrections\x18\xaa\x01 \x01(\tR\vcorrections\x12\x1c\n" +
 	"\topened_in\x18\xb4\x01 \x01(\tR\bopenedIn\x12&\n" +
-	"\x0erelative_paths\x18\xb5\x01 \x01(\tR\rrelativePaths\"\xbc\x06\n" +
+	"\x0erelative_paths\x18\xb5\x01 \x01(\tR\rrelativePaths\x12\"\n" +
+	"\fdata_version\x18\xbe\x01 \x01(\x05R\vdataVersion\x12\x1b\n" +
+	"\bencoding\x18\xbf\x01 \x01(\tR\bencoding\"\xbc\x06\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/curves"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 )
 
@@ -101,6 +102,8 @@ type Report struct {
 	Staleness map[Staleness]StaleResult `json:"staleness,omitempty"`
 	// set if Options.PerUser is set; includes Once
 	PerUser map[Staleness]UserRecalls `json:"per_user,omitempty"`
+	// Against compares the model with another one. Run leaves it to the caller.
+	Against *paired.Comparison `json:"against,omitempty"`
 
 	Losses []curves.StepLoss `json:"-"` // as in the options; only the HTML page shows them
 }

@@ -40,7 +40,7 @@ func FitInputs(
 			ErrRows, was.Catalogue.Items, n)
 	}
 	for _, v := range listVocabularies(w, was, now) {
-		if slices.Equal(v.was, v.now) || rows == MoreRows && beginsWith(v.now, v.was) {
+		if slices.Equal(v.was, v.now) || rows == MoreRows && v.unnamed == 0 && beginsWith(v.now, v.was) {
 			continue
 		}
 		var added string
@@ -82,7 +82,7 @@ func Adapt(
 		if i < 0 || slices.Equal(v.was, v.now) {
 			continue
 		}
-		if shape := adapted[i].Shape; len(shape) != 2 || shape[0] != len(v.was) {
+		if shape := adapted[i].Shape; len(shape) != 2 || shape[0] != len(v.was)+v.unnamed {
 			return nil, nil, fmt.Errorf("tensor %s has the shape %v: want a row for each of %d %s",
 				v.tensor, shape, len(v.was), v.noun)
 		}
@@ -144,14 +144,6 @@ func compareRankerInputs(user string, was, now *dataset.RankerInputs) error {
 	switch same, _ := was.UserSpace.Compare(now.UserSpace); {
 	case !slices.Equal(was.Labels, now.Labels):
 		return fmt.Errorf("it has the labels %s, the ranker was trained on %s", listNames(now.Labels), listNames(was.Labels))
-	case !slices.Equal(was.Counters, now.Counters):
-		return fmt.Errorf("it has the counters %s, the ranker was trained on %s",
-			listNames(now.Counters), listNames(was.Counters))
-	case !slices.Equal(was.Features, now.Features):
-		return fmt.Errorf("it has the features [%s], the ranker was trained on [%s]", listNames(now.Features), listNames(was.Features))
-	case was.Encoding != now.Encoding:
-		return errors.New("its features have other quantiles or categories than those on which the ranker was trained; " +
-			"`ringleader data add` keeps the encoding of a data set, while each import fits a new one")
 	case was.UnitVectors != now.UnitVectors:
 		return errors.New("only one of it and the ranker's training data scales the item vectors to length 1; " +
 			"want a ranker that was trained on this import")
@@ -159,29 +151,31 @@ func compareRankerInputs(user string, was, now *dataset.RankerInputs) error {
 		return fmt.Errorf("its user vectors %q are embeddings by another model than those on which the ranker was trained; "+
 			"want `ringleader data add-vectors` with that model, or a ranker that was trained on these", user)
 	}
-	return nil
+	_, err := now.FindEncoding(was)
+	return err
 }
 
 // vocabulary has the names of a table's rows in two data sets.
 type vocabulary struct {
 	tensor, noun string
 	was, now     []string
+	unnamed      int // rows behind those with a name
 }
 
 // listVocabularies returns the vocabularies that have a table in the model of a job.
 func listVocabularies(w job.What, was, now *dataset.Inputs) (list []vocabulary) {
 	if was.Ranker != nil && now.Ranker != nil {
 		return []vocabulary{
-			{"tower.action.weight", "action types", was.Types, now.Types},
-			{"surface.weight", "surfaces", was.Ranker.Surfaces, now.Ranker.Surfaces},
-			{"interest.weight", "interests", was.Ranker.Interests, now.Ranker.Interests},
+			{"tower.action.weight", "action types", was.Types, now.Types, 0},
+			{"surface.weight", "surfaces", was.Ranker.Surfaces, now.Ranker.Surfaces, 0},
+			{"interest.weight", "interests", was.Ranker.Interests, now.Ranker.Interests, countNewItemRows(was.Ranker.Encoding)},
 		}
 	}
 	if !w.Model.Drop.Action {
-		list = append(list, vocabulary{"embeddings.action.weight", "action types", was.Types, now.Types})
+		list = append(list, vocabulary{"embeddings.action.weight", "action types", was.Types, now.Types, 0})
 	}
 	if !w.Model.Drop.Surface {
-		list = append(list, vocabulary{"embeddings.surface.weight", "surfaces", was.Surfaces, now.Surfaces})
+		list = append(list, vocabulary{"embeddings.surface.weight", "surfaces", was.Surfaces, now.Surfaces, 0})
 	}
 	return list
 }
@@ -206,10 +200,10 @@ func (v *vocabulary) findRows() (rows []int, unknown []string) {
 func (v *vocabulary) mapRows(table checkpoints.Tensor) (_ checkpoints.Tensor, unknown []string) {
 	cols := table.Shape[1]
 	mean := make([]float32, cols)
-	for i, x := range table.Data {
+	for i, x := range table.Data[:len(v.was)*cols] {
 		mean[i%cols] += x / float32(len(v.was))
 	}
-	mapped := checkpoints.Tensor{Name: table.Name, Shape: []int{len(v.now), cols}}
+	mapped := checkpoints.Tensor{Name: table.Name, Shape: []int{len(v.now) + v.unnamed, cols}}
 	rows, unknown := v.findRows()
 	for _, r := range rows {
 		row := mean
@@ -218,6 +212,7 @@ func (v *vocabulary) mapRows(table checkpoints.Tensor) (_ checkpoints.Tensor, un
 		}
 		mapped.Data = append(mapped.Data, row...)
 	}
+	mapped.Data = append(mapped.Data, table.Data[len(v.was)*cols:]...)
 	return mapped, unknown
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
@@ -84,10 +85,10 @@ func OpenCopy(ctx context.Context, dev device.Device, rankers *dataset.Dataset, 
 	return OpenTowers(ctx, TowerOptions{Data: rankers, Job: header.Job, Params: params, Device: dev, AsImported: true})
 }
 
-// OpenCopiesOn returns the dataset.OpenEmbedder that computes on a device. It calls open only when
-// a data set has a copy, and leaves the device open.
-func OpenCopiesOn(open func() (device.Device, error)) dataset.OpenEmbedder {
-	return func(ctx context.Context, rankers *dataset.Dataset, file []byte) (dataset.Embedder, error) {
+// OpenCopiesOn returns the impressions.OpenEmbedder that computes on a device. It calls open only
+// when a data set has a copy, and leaves the device open.
+func OpenCopiesOn(open func() (device.Device, error)) impressions.OpenEmbedder {
+	return func(ctx context.Context, rankers *dataset.Dataset, file []byte) (impressions.Embedder, error) {
 		dev, err := open()
 		if err != nil {
 			return nil, err
@@ -100,19 +101,17 @@ func OpenCopiesOn(open func() (device.Device, error)) dataset.OpenEmbedder {
 	}
 }
 
-// copyEmbedder implements dataset.Embedder.
+// copyEmbedder implements impressions.Embedder.
 type copyEmbedder struct {
 	*TowerSet
 	batch dataset.Batch
 }
 
-func (e *copyEmbedder) Window() int { return e.TowerSet.Window }
-
 func (e *copyEmbedder) EmbedHistories(ctx context.Context, histories []dataset.Sequence) ([]float32, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	e.batch.PackHistories(histories, e.Window())
+	e.batch.PackHistories(histories, e.Window)
 	users := make([]float32, len(histories)*e.Dim)
 	return users, e.Towers[0].Users(&e.batch, users)
 }

@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
-// This file is the part of the ranker that reads a shop's own features, see dataset.Encoding. They
-// enter the cross layers as two groups of columns, for C categories:
+// This file is the part of the ranker that reads a shop's own features, see
+// dataset.FeatureEncoding. They enter the cross layers as two groups of columns, for C categories:
 //
 //	ramps      = the ramps and flags of all numbers, which the host computes     [R, ramps]
 //	embeddings = categories[ offset of the category + row of its value ]         [R, 8C]
@@ -58,8 +59,7 @@ func (g *featureGroup) placeProjection(l *placer, name string) {
 }
 
 // sizeFeatures gives the model the features of an encoding, which may be nil.
-func (m *Ranker) sizeFeatures(e *dataset.Encoding) {
-	m.encoding = e
+func (m *Ranker) sizeFeatures(e *dataset.FeatureEncoding) {
 	m.rowOffsets = e.RowOffsets()
 	m.sizes.numbers, m.sizes.categories = e.CountFeatures()
 	m.net.own.ramps.inputs = e.CountRamps()
@@ -87,22 +87,22 @@ type ownInput struct {
 }
 
 // readFeatures encodes the features of a batch. It refuses a batch with another encoding.
-func (in *ownInput) readFeatures(b *dataset.RequestBatch, m *Ranker) error {
-	impressions, numbers, categories := len(b.Item), m.sizes.numbers, m.sizes.categories
-	if len(b.Numbers) != impressions*numbers || len(b.Categories) != impressions*categories {
+func (in *ownInput) readFeatures(b *impressions.Batch, m *Ranker) error {
+	shown, numbers, categories := len(b.Item), m.sizes.numbers, m.sizes.categories
+	if len(b.Numbers) != shown*numbers || len(b.Categories) != shown*categories {
 		return fmt.Errorf("read features: %d impressions have %d numbers and %d categories: want %d and %d for each",
-			impressions, len(b.Numbers), len(b.Categories), numbers, categories)
+			shown, len(b.Numbers), len(b.Categories), numbers, categories)
 	}
 	width := m.net.own.ramps.inputs
-	in.ramps = resized(in.ramps, impressions*width)
-	in.rows = resized(in.rows, impressions*categories)
-	for r := range impressions {
-		m.encoding.WriteRamps(in.ramps[r*width:][:width], b.Numbers[r*numbers:][:numbers])
+	in.ramps = resized(in.ramps, shown*width)
+	in.rows = resized(in.rows, shown*categories)
+	for r := range shown {
+		m.encoding.Features.WriteRamps(in.ramps[r*width:][:width], b.Numbers[r*numbers:][:numbers])
 		for c, row := range b.Categories[r*categories:][:categories] {
 			first, end := m.rowOffsets[c], m.rowOffsets[c+1]
 			if row < 0 || row >= end-first {
 				return fmt.Errorf("read features: %s has the row %d: want 0 to %d",
-					m.encoding.Categories[c].Name, row, end-first-1)
+					m.encoding.Features.Categories[c].Name, row, end-first-1)
 			}
 			in.rows[r*categories+c] = first + row
 		}

@@ -8,14 +8,15 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // newEncoding returns features of different sizes. The first number has 8 ramps, and the ninth is
 // constant.
-func newEncoding(numbers, categories int) *dataset.Encoding {
-	e := &dataset.Encoding{}
+func newEncoding(numbers, categories int) *dataset.FeatureEncoding {
+	e := &dataset.FeatureEncoding{}
 	edges := []float32{-2, -1.2, -.7, -.3, 0, .3, .7, 1.2, 2}
 	for i := range numbers {
 		name := dataset.Feature{Name: fmt.Sprint("number", i)}
@@ -76,11 +77,11 @@ func TestRankerTensorsOfFeatures(t *testing.T) {
 func TestRankerRefusesOtherFeatures(t *testing.T) {
 	s := newRankerWithFeatures(t, tinyRankingWhat(), newEncoding(2, 2))
 	params := s.upload(t, "ranker params", s.params)
-	for want, spoil := range map[string]func(*dataset.RequestBatch){
-		"have 0 numbers":                        func(b *dataset.RequestBatch) { b.Numbers = nil },
-		"and 0 categories: want 2 and 2":        func(b *dataset.RequestBatch) { b.Categories = nil },
-		"category0 has the row 4: want 0 to 3":  func(b *dataset.RequestBatch) { b.Categories[0] = 4 },
-		"category1 has the row -1: want 0 to 2": func(b *dataset.RequestBatch) { b.Categories[1] = -1 },
+	for want, spoil := range map[string]func(*impressions.Batch){
+		"have 0 numbers":                        func(b *impressions.Batch) { b.Numbers = nil },
+		"and 0 categories: want 2 and 2":        func(b *impressions.Batch) { b.Categories = nil },
+		"category0 has the row 4: want 0 to 3":  func(b *impressions.Batch) { b.Categories[0] = 4 },
+		"category1 has the row -1: want 0 to 2": func(b *impressions.Batch) { b.Categories[1] = -1 },
 	} {
 		b := randomRequests(random(5), s.m, 4)
 		spoil(b)

@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/recommender/model/internal/likeness"
@@ -18,7 +19,8 @@ const (
 	matchCount  = likeness.Counts
 )
 
-// RankerCatalogue has what the host knows of the items. All runners of a job share it.
+// RankerCatalogue has what the host knows of the items. All runners of a job share it. Its
+// lists have one more item than the data set, which stands for every new one.
 type RankerCatalogue struct {
 	vectors  dataset.Vectors
 	interest []int32
@@ -34,26 +36,52 @@ func (m *Ranker) NewRankerCatalogue(ctx context.Context, d *dataset.Dataset) (*R
 	if err != nil {
 		return nil, err
 	}
-	c := &RankerCatalogue{vectors: vectors, positive: meta.Positive}
+	c := &RankerCatalogue{vectors: appendNewItem(vectors), positive: meta.Positive}
 	interest, names, err := d.Interests(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if c.interest = interest; len(names) != m.sizes.interests {
+	if len(names) != m.sizes.interests {
 		return nil, fmt.Errorf("read items: they have %d different interests, the data set says %d",
 			len(names), m.sizes.interests)
 	}
-	if v, _, ok := meta.Ranking.FindUser(m.what.User); ok {
-		if c.space, err = d.SpaceVectors(ctx, v); err != nil {
+	c.interest = append(interest, m.chooseNewInterest(interest, names))
+	if v, ok := meta.Ranking.FindUser(m.what.User); ok {
+		space, err := d.SpaceVectors(ctx, v)
+		if err != nil {
 			return nil, fmt.Errorf("read the items of %s: %w", m.what.User, err)
 		}
+		c.SetSpace(space)
 	}
 	return c, nil
 }
 
+// appendNewItem returns the same vectors with one more row, of zeros.
+func appendNewItem(v dataset.Vectors) dataset.Vectors {
+	v.Replaced = map[int32][]float32{int32(v.Rows): make([]float32, v.Cols)}
+	v.Rows++
+	return v
+}
+
+// chooseNewInterest returns the interest of a new item. A ranker without a row for it gets the
+// empty interest, which is the first of the sorted names, or else the commonest one.
+func (m *Ranker) chooseNewInterest(ofItems []int32, names []string) int32 {
+	if countNewItemRows(m.encoding) > 0 {
+		return int32(len(names))
+	}
+	if names[0] == "" {
+		return 0
+	}
+	counts := make([]int, len(names))
+	for _, interest := range ofItems {
+		counts[interest]++
+	}
+	return int32(slices.Index(counts, slices.Max(counts)))
+}
+
 // SetSpace replaces the item vectors in the space of the user vectors. A catalogue that has grown
 // needs it, because the data set has only those of its import.
-func (c *RankerCatalogue) SetSpace(items dataset.Vectors) { c.space = items }
+func (c *RankerCatalogue) SetSpace(items dataset.Vectors) { c.space = appendNewItem(items) }
 
 // pastWeights returns the weights of a past action.
 func (c *RankerCatalogue) pastWeights(action int32, ageMS int64) (w [weightCount]float32) {

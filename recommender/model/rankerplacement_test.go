@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
@@ -16,14 +17,14 @@ import (
 var allTowers = []string{recspec.TowerNone, recspec.TowerMean, recspec.TowerTransformer, recspec.TowerTransAct}
 
 // newScoringSetup returns a ranker without dropout, so that the reference computes its scores.
-func newScoringSetup(t *testing.T, tower string, e *dataset.Encoding) *rankerSetup {
+func newScoringSetup(t *testing.T, tower string, e *dataset.FeatureEncoding) *rankerSetup {
 	w := tinyRankingWhat()
 	w.Ranker.Tower, w.Ranker.Dropout = tower, 0
 	return newRankerWithFeatures(t, w, e)
 }
 
 // checkScores compares the logits of a runner's last batch with the reference.
-func (s *rankerSetup) checkScores(t *testing.T, run *RankerRunner, b *dataset.RequestBatch, got []float32) {
+func (s *rankerSetup) checkScores(t *testing.T, run *RankerRunner, b *impressions.Batch, got []float32) {
 	t.Helper()
 	r := s.referenceFor(run)
 	var want []float64
@@ -57,7 +58,7 @@ func TestRankerPlacements(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer host.Close()
-	encodings := []*dataset.Encoding{newEncoding(2, 3), nil, newEncoding(27, 17), newEncoding(3, 0)}
+	encodings := []*dataset.FeatureEncoding{newEncoding(2, 3), nil, newEncoding(27, 17), newEncoding(3, 0)}
 	for i, tower := range allTowers {
 		s := newScoringSetup(t, tower, encodings[i])
 		s.m.prunesLastBlock = tower == recspec.TowerTransformer

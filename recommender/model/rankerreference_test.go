@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 )
 
@@ -28,7 +29,7 @@ func (s *rankerSetup) referenceFor(run *RankerRunner) *rankerReference {
 	return &rankerReference{layers, s.m, s.items, run.in.numbers}
 }
 
-func (r *rankerReference) userVector(b *dataset.RequestBatch, q int) []float64 {
+func (r *rankerReference) userVector(b *impressions.Batch, q int) []float64 {
 	if d := r.m.sizes.user; d > 0 {
 		return scaled(b.UserVector[q*d:][:d])
 	}
@@ -36,7 +37,7 @@ func (r *rankerReference) userVector(b *dataset.RequestBatch, q int) []float64 {
 }
 
 // past returns the tokens of a request's past actions, before the input map.
-func (r *rankerReference) past(b *dataset.RequestBatch, q int) (tokens [][]float64) {
+func (r *rankerReference) past(b *impressions.Batch, q int) (tokens [][]float64) {
 	for i := b.PastOffset[q]; i < b.PastOffset[q+1]; i++ {
 		x := append(scaled(r.items.vectors.Row(int(b.PastItem[i]))), rowOf(r.p["tower.action.weight"], actionWidth, b.PastAction[i])...)
 		if r.m.sizes.durations {
@@ -52,7 +53,7 @@ func (r *rankerReference) past(b *dataset.RequestBatch, q int) (tokens [][]float
 	return tokens
 }
 
-func (r *rankerReference) tower(b *dataset.RequestBatch, q int) []float64 {
+func (r *rankerReference) tower(b *impressions.Batch, q int) []float64 {
 	h := r.m.what.Width
 	var x [][]float64
 	for _, t := range r.past(b, q) {
@@ -79,7 +80,7 @@ func (r *rankerReference) tower(b *dataset.RequestBatch, q int) []float64 {
 }
 
 // transAct returns the result of TransAct's tower for impression i of request q.
-func (r *rankerReference) transAct(b *dataset.RequestBatch, q, i int) (out []float64) {
+func (r *rankerReference) transAct(b *impressions.Batch, q, i int) (out []float64) {
 	candidate := r.linear("tower.item", scaled(r.items.vectors.Row(int(b.Item[i]))))
 	var x [][]float64
 	for _, t := range r.past(b, q) {
@@ -113,8 +114,8 @@ func (r *rankerReference) transAct(b *dataset.RequestBatch, q, i int) (out []flo
 }
 
 // ownFeatures returns the columns of the own features of impression i.
-func (r *rankerReference) ownFeatures(b *dataset.RequestBatch, i int) []float64 {
-	e := r.m.encoding
+func (r *rankerReference) ownFeatures(b *impressions.Batch, i int) []float64 {
+	e := r.m.encoding.Features
 	if e == nil {
 		return nil
 	}
@@ -148,7 +149,7 @@ func (r *rankerReference) ownFeatures(b *dataset.RequestBatch, i int) []float64 
 }
 
 // logits returns the logits of impression i, which belongs to request q.
-func (r *rankerReference) logits(b *dataset.RequestBatch, q, i int, tower []float64) []float64 {
+func (r *rankerReference) logits(b *impressions.Batch, q, i int, tower []float64) []float64 {
 	candidate := scaled(r.items.vectors.Row(int(b.Item[i])))
 	x := r.linear("candidate", candidate)
 	x = append(x, rowOf(r.p["interest.weight"], interestWidth, r.items.interest[b.Item[i]])...)
@@ -173,10 +174,10 @@ func (r *rankerReference) logits(b *dataset.RequestBatch, q, i int, tower []floa
 	}
 	x = r.drop(rankDropFeatures, i, x)
 	x = r.drop(rankDropUp, i, gelu(r.linear("up", x)))
-	return r.linear("heads", gelu(r.linear("middle", x)))
+	return plus(r.linear("heads", gelu(r.linear("middle", x))), rowOf(r.p["places.weight"], r.m.sizes.labels, b.Position[i]))
 }
 
-func (r *rankerReference) loss(b *dataset.RequestBatch) (loss float64) {
+func (r *rankerReference) loss(b *impressions.Batch) (loss float64) {
 	r.step, r.shard = b.Step, b.Shard
 	for q := range b.Request {
 		var tower []float64
@@ -185,11 +186,10 @@ func (r *rankerReference) loss(b *dataset.RequestBatch) (loss float64) {
 		}
 		for i := b.Offset[q]; i < b.Offset[q+1]; i++ {
 			for l, z := range r.logits(b, q, int(i), tower) {
-				p := 1 / (1 + math.Exp(-z))
-				if b.Labels[i]>>l&1 == 0 {
-					p = 1 - p
+				if b.Labels[i]>>l&1 == 1 {
+					z = -z
 				}
-				loss -= math.Log(p)
+				loss += math.Log1p(math.Exp(z))
 			}
 		}
 	}
@@ -197,18 +197,19 @@ func (r *rankerReference) loss(b *dataset.RequestBatch) (loss float64) {
 }
 
 // randomRequests returns requests with the given numbers of past actions.
-func randomRequests(rng *rand.Rand, m *Ranker, past ...int) *dataset.RequestBatch {
+func randomRequests(rng *rand.Rand, m *Ranker, past ...int) *impressions.Batch {
 	s := &m.sizes
-	b := &dataset.RequestBatch{Step: 3, Shard: 1, Offset: []int32{0}, PastOffset: []int32{0}, UserVector: unitRows(rng, len(past), s.user)}
+	b := &impressions.Batch{Step: 3, Shard: 1, Offset: []int32{0}, PastOffset: []int32{0}, UserVector: unitRows(rng, len(past), s.user)}
 	for q, n := range past {
-		b.Request = append(b.Request, int32(q))
+		b.Request = append(b.Request, uint64(q))
 		for range 1 + rng.IntN(4) {
 			b.Item, b.Surface = append(b.Item, int32(rng.IntN(s.items))), append(b.Surface, int32(rng.IntN(s.surfaces)))
 			b.Labels = append(b.Labels, int32(rng.IntN(1<<s.labels)))
 			for range s.counters {
 				b.Counters = append(b.Counters, float32(rng.NormFloat64()))
 			}
-			addRandomFeatures(b, rng, m.encoding)
+			addRandomFeatures(b, rng, m.encoding.Features)
+			b.Position = append(b.Position, int32(len(b.Item)%3))
 		}
 		for range n {
 			b.PastItem, b.PastAction = append(b.PastItem, int32(rng.IntN(s.items))), append(b.PastAction, int32(rng.IntN(s.actions)))
@@ -220,7 +221,7 @@ func randomRequests(rng *rand.Rand, m *Ranker, past ...int) *dataset.RequestBatc
 }
 
 // addRandomFeatures appends the own features of one impression. Every fifth number is missing.
-func addRandomFeatures(b *dataset.RequestBatch, rng *rand.Rand, e *dataset.Encoding) {
+func addRandomFeatures(b *impressions.Batch, rng *rand.Rand, e *dataset.FeatureEncoding) {
 	if e == nil {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/ieee"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
@@ -66,12 +66,12 @@ func (r *RankerRunner) Close() {
 }
 
 // Prepare is as for a Runner.
-func (r *RankerRunner) Prepare(in *RankerInput, b *dataset.RequestBatch) error {
+func (r *RankerRunner) Prepare(in *RankerInput, b *impressions.Batch) error {
 	return r.readBatch(in, b, math.MaxInt)
 }
 
 // readBatch is Prepare with a limit for the parts of TransAct.
-func (r *RankerRunner) readBatch(in *RankerInput, b *dataset.RequestBatch, partTokens int) error {
+func (r *RankerRunner) readBatch(in *RankerInput, b *impressions.Batch, partTokens int) error {
 	if in.batch = b; len(b.Item) == 0 {
 		return nil
 	}
@@ -96,7 +96,7 @@ type rankPass struct {
 // and labels of the cross-entropy. Result.Count is the number of impressions, by which the update
 // divides.
 func (r *RankerRunner) Gradient(
-	ctx context.Context, params, grad device.F32, b *dataset.RequestBatch, final training.Final,
+	ctx context.Context, params, grad device.F32, b *impressions.Batch, final training.Final,
 ) (training.Result, error) {
 	if err := r.Prepare(&r.own, b); err != nil {
 		return training.Result{}, err
@@ -127,7 +127,7 @@ func (r *RankerRunner) PreparedGradient(
 	return p.finishGradient(res, loss, err)
 }
 
-func (p *rankPass) computeGradient(ctx context.Context, b *dataset.RequestBatch) (float64, error) {
+func (p *rankPass) computeGradient(ctx context.Context, b *impressions.Batch) (float64, error) {
 	if err := p.computeLogits(ctx, b); err != nil {
 		return 0, err
 	}
@@ -143,7 +143,7 @@ func (p *rankPass) computeGradient(ctx context.Context, b *dataset.RequestBatch)
 
 // Scores returns the logits of all impressions of a batch, impressions x labels. They are valid
 // until the next call.
-func (r *RankerRunner) Scores(ctx context.Context, params device.F32, b *dataset.RequestBatch) ([]float32, error) {
+func (r *RankerRunner) Scores(ctx context.Context, params device.F32, b *impressions.Batch) ([]float32, error) {
 	if params.N != r.m.length {
 		return nil, fmt.Errorf("score impressions: %d parameters, want %d", params.N, r.m.length)
 	}
@@ -167,7 +167,7 @@ func (r *RankerRunner) Scores(ctx context.Context, params device.F32, b *dataset
 }
 
 // computeLogits runs the forward pass and copies the logits to the host.
-func (p *rankPass) computeLogits(ctx context.Context, b *dataset.RequestBatch) error {
+func (p *rankPass) computeLogits(ctx context.Context, b *impressions.Batch) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -3,7 +3,7 @@ package model
 import (
 	"context"
 
-	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
@@ -58,7 +58,7 @@ type fusedPart struct {
 
 // readTokens lists the tokens of all impressions of a batch. A part ends with the impression that
 // brings it to partTokens.
-func (f *fusedInput) readTokens(b *dataset.RequestBatch, partTokens int) {
+func (f *fusedInput) readTokens(b *impressions.Batch, partTokens int) {
 	f.action = f.action[:0]
 	f.impression = f.impression[:0]
 	f.offset = f.offset[:0]

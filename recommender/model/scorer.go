@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
@@ -31,7 +31,7 @@ func (m *Ranker) NewScorer(dev device.Device, params []checkpoints.Tensor, c *Ra
 }
 
 // Scores is RankerRunner.Scores.
-func (s *Scorer) Scores(ctx context.Context, b *dataset.RequestBatch) ([]float32, error) {
+func (s *Scorer) Scores(ctx context.Context, b *impressions.Batch) ([]float32, error) {
 	return s.runner.Scores(ctx, s.params, b)
 }
 

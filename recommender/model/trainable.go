@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -11,10 +12,19 @@ import (
 
 // NewTrainable builds the model that a valid job asks for.
 func NewTrainable(w job.What, meta dataset.Meta) (training.Trainable, error) {
-	if w.Task == recspec.TaskRank {
-		return NewRanker(w, meta)
+	if w.Task != recspec.TaskRank {
+		return New(w, meta)
 	}
-	return New(w, meta)
+	if meta.Ranking == nil {
+		return nil, fmt.Errorf("build ranker: %w", &job.FieldError{
+			Field: "what.task", Text: "is rank, and the data set has no ranking requests; import it with --requests",
+		})
+	}
+	e, err := meta.Ranking.ChooseEncoding(w)
+	if err != nil {
+		return nil, fmt.Errorf("build ranker: %w", err)
+	}
+	return NewRanker(w, meta, e)
 }
 
 // Spans divides the flat vector into the ranges that the backward pass finishes one after the

@@ -8,8 +8,10 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -23,6 +25,10 @@ type DataSet struct {
 	inputs json.RawMessage   // for checkpoints
 	read   *dataset.Inputs   // inputs, with the parts that checkpoints do not keep
 	note   func(string)      // may be nil
+
+	// Only a ranking job has these.
+	log    *impressions.Log
+	ranker *ranker.Ranker
 }
 
 // Data returns the content, which is open until Close.
@@ -33,6 +39,9 @@ func (d *DataSet) Inputs() json.RawMessage { return d.inputs }
 
 // Close implements training.Source.
 func (d *DataSet) Close() {
+	if d.log != nil {
+		_ = d.log.Close() // it was only read
+	}
 	if d.store != nil {
 		_ = d.data.Close() // it was only read
 		d.store.Close()
@@ -88,7 +97,12 @@ func (o Opener) openData(ctx context.Context, what job.What, host training.Host)
 
 // OnData opens the source of a job on an open data set. The caller closes data after the source.
 func OnData(ctx context.Context, what job.What, data *dataset.Dataset) (training.Source, error) {
-	return (&DataSet{data: data, what: what}).openSource(ctx)
+	set := &DataSet{data: data, what: what}
+	source, err := set.openSource(ctx)
+	if err != nil {
+		set.Close()
+	}
+	return source, err
 }
 
 func (d *DataSet) openSource(ctx context.Context) (training.Source, error) {

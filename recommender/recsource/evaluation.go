@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/curves"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
@@ -58,18 +60,28 @@ func (d *DataSet) measureRecall(ctx context.Context, o evaluation.Options) (e tr
 	}}, nil
 }
 
+// sampledUsers is about the number of users on whom a ranker is evaluated while it trains.
+const sampledUsers = 50_000
+
 // measureAUC returns the AUC of each label of a ranker. Their mean is the score.
 func (d *DataSet) measureAUC(ctx context.Context, params []checkpoints.Tensor) (e training.Evaluation, err error) {
-	sample, err := d.data.OpenRequestSample(ctx)
+	sample, err := d.data.ReopenForRanker(ctx)
 	if err != nil {
 		return e, err
 	}
 	defer func() { err = errors.Join(err, sample.Close()) }()
-	shown, err := ranking.Load(ctx, sample)
+	log, err := impressions.Open(ctx, sample)
 	if err != nil {
 		return e, err
 	}
-	scores, err := shown.ScoreForAUC(ctx, sample, d.what, params, d.device)
+	defer func() { err = errors.Join(err, log.Close()) }()
+	shown, err := ranking.Load(ctx, log, ranking.Selection{MostUsers: sampledUsers})
+	if errors.Is(err, ranking.ErrNoRequests) {
+		return training.Evaluation{Text: "skipped: the data set keeps no requests for an evaluation", Score: math.NaN()}, nil
+	} else if err != nil {
+		return e, err
+	}
+	scores, err := shown.ScoreForAUC(ctx, d.ranker, params, d.device)
 	if err != nil {
 		return e, err
 	}

@@ -2,13 +2,16 @@ package recsource
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -62,23 +65,34 @@ func (w *maskWatcher) OpenShards(ctx context.Context, shards ...ringleader.Shard
 
 // openRanking opens the source of a job with what.task rank, which learns from ranking requests.
 func openRanking(ctx context.Context, d *DataSet) (training.Source, error) {
-	m, err := model.NewRanker(d.what, d.data.Meta())
+	if _, err := model.NewTrainable(d.what, d.data.Meta()); err != nil {
+		return nil, &training.JobError{Err: err}
+	}
+	var err error
+	if d.log, err = impressions.Open(ctx, d.data); err != nil {
+		return nil, blameMachine(err)
+	}
+	if err := d.log.CheckTrainable(); err != nil {
+		return nil, &training.JobError{Err: err}
+	}
+	if d.ranker, err = ranker.OpenForTraining(ctx, d.log, d.what); err != nil {
+		return nil, blameMachine(err)
+	}
+	reader, err := d.log.NewReader(d.ranker.Packer, d.what.Ranker.User)
 	if err != nil {
 		return nil, &training.JobError{Err: err}
 	}
-	sampler, err := dataset.NewRequestSampler(d.data, d.what)
-	if err != nil {
-		return nil, &training.JobError{Err: fmt.Errorf("sample requests: %w", err)}
+	if d.read != nil && d.read.Ranker.Encoding != nil { // it has its scales only now
+		d.read.Ranker.Encoding = d.ranker.Packer.Encoding()
+		if d.inputs, err = json.Marshal(d.read); err != nil {
+			return nil, err
+		}
 	}
-	catalogue, err := m.NewRankerCatalogue(ctx, d.data)
-	if err != nil {
-		return nil, err
-	}
-	return &sampled[dataset.RequestBatch, model.RankerInput]{
-		DataSet: d, Trainable: m, sampler: sampler,
-		examples: func(b *dataset.RequestBatch) int { return len(b.Request) },
-		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.RequestBatch, model.RankerInput], error) {
-			return m.NewRunner(dev, lane, catalogue)
+	return &sampled[impressions.Batch, model.RankerInput]{
+		DataSet: d, Trainable: d.ranker.Network, sampler: impressions.NewSampler(reader, d.what),
+		examples: func(b *impressions.Batch) int { return len(b.Request) },
+		openRunner: func(dev device.Device, lane device.Lane) (runner[impressions.Batch, model.RankerInput], error) {
+			return d.ranker.Network.NewRunner(dev, lane, d.ranker.Items)
 		},
 	}, nil
 }

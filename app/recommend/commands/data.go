@@ -25,7 +25,10 @@ func newData(env cli.Env) *cobra.Command {
 
 // writeData calls write with the folder of a new data set, and the last part of out as its name. If
 // out is no local folder, the data set is then copied to that store.
-func writeData(cmd *cobra.Command, env cli.Env, out string, write func(folder, name string) (dataset.Meta, error)) (meta dataset.Meta, err error) {
+// old is as in importer.WriteToStore.
+func writeData(
+	cmd *cobra.Command, env cli.Env, out string, old dataset.Source, write func(folder, name string) (dataset.Meta, error),
+) (meta dataset.Meta, err error) {
 	_, stop := cli.ShowStages(cmd)
 	defer stop()
 	ctx := cmd.Context()
@@ -41,7 +44,7 @@ func writeData(cmd *cobra.Command, env cli.Env, out string, write func(folder, n
 		return meta, err
 	}
 	defer store.Close()
-	return importer.WriteToStore(ctx, store, func(folder string) (dataset.Meta, error) { return write(folder, path.Base(store.URL())) })
+	return importer.WriteToStore(ctx, store, old, func(folder string) (dataset.Meta, error) { return write(folder, path.Base(store.URL())) })
 }
 
 // printMeta reports a new data set. The JSON is that of its dataset.json.
@@ -130,7 +133,7 @@ with it, so you can retrain the retrieval model without retraining the ranker. U
 model that was trained on the import: a later one has seen the ranker's labels.`,
 		Example: "  ringleader data add-vectors shop --checkpoint run --name pinnerformer --out shop-ranking",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			meta, err := writeData(cmd, env, out, func(folder, _ string) (dataset.Meta, error) {
+			meta, err := writeData(cmd, env, out, nil, func(folder, _ string) (dataset.Meta, error) {
 				o.Data, o.Out = args[0], folder
 				return recommend.AddVectors(cmd.Context(), *env.Opener, o, cmd.ErrOrStderr())
 			})
@@ -189,7 +192,7 @@ the copy. Importing the log again would change all three.`,
 				return err
 			}
 			defer old.Close()
-			meta, err := writeData(cmd, env, out, func(folder, _ string) (dataset.Meta, error) { return importer.Upgrade(cmd.Context(), old, folder) })
+			meta, err := writeData(cmd, env, out, nil, func(folder, _ string) (dataset.Meta, error) { return importer.Upgrade(cmd.Context(), old, folder) })
 			if err != nil {
 				return open.WithStoreCode(err)
 			}

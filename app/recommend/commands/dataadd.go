@@ -42,8 +42,10 @@ With --daily-logs, NEW records which logs it has, so the next call makes up for 
 that was missed or a log that came late.
 
 --requests and --daily-requests add impressions for a ranker, with the labels and the
-features of the data set. With "--rank-cut end", rankers train on all of them from now
-on. Otherwise the ranker's evaluation keeps its length, and moves to the last days.
+features of the data set. --numbers and --categories may name new columns, which count
+as missing on earlier days. With "--rank-cut end", rankers train on all impressions from
+now on. Otherwise the ranker's evaluation keeps its length, and moves to the last days.
+NEW shares the unchanged days of impressions with DATA, and remains complete without it.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be
 recommended before their first action.
@@ -70,15 +72,16 @@ out of all later sources.`,
 				return err
 			}
 			if hasTables := before.Ranking != nil && before.Ranking.Tables != nil; o.Requests == "" && o.DailyRequests == "" && !hasTables {
-				cli.NoteUnused(cmd, "without --requests or --daily-requests", "labels", "numbers", "categories", "request-id", "request-shift", "rank-cut", "rank-until")
+				cli.NoteUnused(cmd, "without --requests or --daily-requests", "labels", "numbers", "categories", "position", "request-id", "request-shift", "rank-cut", "rank-until")
 			}
 			add := func(folder, name string) (dataset.Meta, error) {
 				o := o
+				o.LeavesShared = !open.IsLocal(o.Out)
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
 				o.Cache = env.Opener.DataCache()
 				return recommend.AddDays(cmd.Context(), old, o, device, cmd.ErrOrStderr())
 			}
-			meta, err := writeData(cmd, env, o.Out, add)
+			meta, err := writeData(cmd, env, o.Out, old, add)
 			if err != nil {
 				meta, err = confirmRepeat(cmd, env, o.Out, &before, add, err)
 			}
@@ -101,7 +104,7 @@ out of all later sources.`,
 	f.StringVar(&o.DailyLogs, "daily-logs", "", "DIR: add the logs in this folder that DATA lacks; their names begin with a date, as in 2025-04-21.csv")
 	addRequestFlags(cmd, &o.Options)
 	f.StringVar(&o.DailyRequests, "daily-requests", "", "DIR: as --daily-logs, for impressions")
-	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time, or end to train on all of them from now on")
+	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time; end trains on all of them from now on, and last-day keeps the last 24 hours for the evaluation")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")
 	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs and --daily-requests (default: where DATA ends)")
 	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs and --daily-requests (required with them)")

@@ -52,7 +52,7 @@ The same files and options always give the same bytes.`,
 			}
 			if o.Requests == "" {
 				cli.NoteUnused(cmd, "without --requests: the data set cannot train a ranker", "labels", "rank-cut", "rank-until",
-					"request-id", "request-shift", "numbers", "categories")
+					"request-id", "request-shift", "numbers", "categories", "position")
 			}
 			if o.Items == "" && len(o.ItemText) == 0 && o.Interest == "" {
 				cli.NoteUnused(cmd, "without --items, --item-text or --interest", "item-id")
@@ -60,7 +60,7 @@ The same files and options always give the same bytes.`,
 			if o.Items == "" && o.Vectors == "" {
 				cli.NoteUnused(cmd, "without --items or --vectors", "items-csv")
 			}
-			meta, err := writeData(cmd, env, o.Out, func(folder, name string) (dataset.Meta, error) {
+			meta, err := writeData(cmd, env, o.Out, nil, func(folder, name string) (dataset.Meta, error) {
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
 				return importer.Import(cmd.Context(), o)
@@ -74,7 +74,7 @@ The same files and options always give the same bytes.`,
 	addLogFlags(cmd, &o, &sqlFile)
 	f := cmd.Flags()
 	addRequestFlags(cmd, &o)
-	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time, or end to train on all of them (default: half of the time up to --rank-until)")
+	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time; end trains on all of them, and last-day on all but the last 24 hours (default: half of the time up to --rank-until)")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
 	f.StringVar((*string)(&o.Split), "split", "time", "NAME: what is kept for evaluation: time (actions after --cut, and held-out users) or leave-one-out (each user's last two positives)")
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC, or end to train on all actions (default: --eval-days before the last action)")
@@ -115,7 +115,8 @@ func addLogFlags(cmd *cobra.Command, o *importer.Options, sqlFile *string) {
 func addRequestFlags(cmd *cobra.Command, o *importer.Options) {
 	f := cmd.Flags()
 	f.StringVar(&o.Requests, "requests", "", "SOURCE: impressions for ranking, with a row for each item shown: the log's user, time and item, --labels, and optionally request, surface, chunk; or a .sql query for them")
-	f.StringSliceVar(&o.Labels, "labels", nil, "COLUMN,...: columns of --requests that say what the user did with the item")
+	f.StringArrayVar(&o.Labels, "labels", nil, "COLUMN,...: columns of --requests that say what the user did with the item; AS names an expression")
+	f.StringVar(&o.Position, "position", "", "COLUMN: place of the item on the page in --requests (default: position, if there is such a column)")
 	f.StringVar(&o.RequestID, "request-id", "", "COLUMN: page in --requests (default: request; without it, a page is the rows with the same user and time)")
 	f.DurationVar(&o.RequestShift, "request-shift", 0, "DURATION: add this to the times of --requests, such as -30s if impressions are logged after their clicks")
 	f.StringSliceVar(&o.Numbers, "numbers", nil, "COLUMN,...: numbers that the ranker reads, such as a price: columns of --requests, or else of --items")
@@ -131,6 +132,11 @@ func completeOptions(cmd *cobra.Command, env cli.Env, o *importer.Options, sourc
 		}
 		o.SQL = string(text)
 	}
+	var labels []string
+	for _, list := range o.Labels {
+		labels = append(labels, importer.SplitLabels(list)...)
+	}
+	o.Labels = labels
 	// In the options, 0 stands for a flag that is not given.
 	o.AllItems = cmd.Flags().Changed("min-item-users") && o.MinItemUsers == 0
 	if cmd.Flags().Changed("eval-days") && o.EvalDays == 0 {

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,11 +16,12 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 )
 
 func newEvaluate(env cli.Env) *cobra.Command {
 	var o recommend.EvaluateOptions
-	var checkpoint, jsonFile, htmlFile string
+	var checkpoint, against, require, jsonFile, htmlFile string
 	var staleness []string
 	cmd := &cobra.Command{
 		Use:   "evaluate",
@@ -49,10 +51,15 @@ import --split leave-one-out", these are the test and the validation of most
 published tables; compare them with HR@10 and NDCG@10 on new items. Other data sets
 evaluate only their held-out users.
 
-For a ranking model, the report says how many of the 3 items that the model puts
-first have a label, such as a click, beside popularity.`,
+For a ranking model, the report says how well it orders the items within each page, and
+how good its probabilities are. It does so for a server that gets new data every hour,
+and for one that gets them every night.
+
+--against compares the model with an older one of the same kind, user by user. Rankers
+are compared on the impressions on which neither has trained.`,
 		Example: "  ringleader evaluate demo-run/faulted --data demo-run/data\n" +
-			"  ringleader evaluate demo-run/faulted --data demo-run/data --html report.html",
+			"  ringleader evaluate demo-run/faulted --data demo-run/data --html report.html\n" +
+			"  ringleader evaluate new-ranker --against current-ranker --data shop --require not-worse",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
 			if o.Staleness, err = evaluation.ParseStaleness(staleness); err != nil {
@@ -67,16 +74,22 @@ first have a label, such as a click, beside popularity.`,
 			if o.TowersOnly {
 				cli.NoteUnused(cmd, "with --towers-only", "terms-before-cut", "score")
 			}
-			c, err := env.Opener.Stores.LoadCheckpointWithJob(cmd.Context(), checkpoint, cmd.ErrOrStderr())
-			if err == nil {
-				err = env.Opener.CheckModel(c)
+			if require != "" && (require != notWorse || against == "") {
+				return exitcode.With(exitcode.Usage, fmt.Errorf("--require %q: want %s, together with --against", require, notWorse))
+			}
+			c, err := loadEvaluated(cmd, env, "--checkpoint", checkpoint)
+			if err == nil && against != "" {
+				o.Against, err = loadEvaluated(cmd, env, "--against", against)
+			}
+			if err == nil && against != "" && o.Against.Job.What.Task != c.Job.What.Task {
+				err = exitcode.With(exitcode.Input, fmt.Errorf("--against %s: only one of the two models is a ranker; want two of the same kind", against))
 			}
 			if err != nil {
-				err = fmt.Errorf("--checkpoint %s: %w", checkpoint, err)
 				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if c.Job.What.Task == recspec.TaskRank {
-				return evaluateRanker(cmd, env, c, o, jsonFile, htmlFile)
+				compared, err := evaluateRanker(cmd, env, c, o, jsonFile, htmlFile)
+				return cmp.Or(err, checkRequirement(require, compared))
 			}
 			_, stop := cli.ShowStages(cmd)
 			report, err := recommend.Evaluate(cmd.Context(), *env.Opener, c, o, cmd.ErrOrStderr())
@@ -87,14 +100,17 @@ first have a label, such as a click, beside popularity.`,
 			if htmlFile != "" {
 				err = writeHTML(htmlFile, report)
 			}
-			return errors.Join(err, cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error { return printEvaluation(w, report) }))
+			err = errors.Join(err, cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error { return printEvaluation(w, report) }))
+			return cmp.Or(err, checkRequirement(require, report.Against))
 		},
 	}
 	addCheckpointFlags(cmd, &checkpoint, &o.Data)
 	f := cmd.Flags()
 	f.StringSliceVar(&staleness, "staleness", []string{"once"}, "WHEN,...: when users are embedded again: once (only at the cut), daily, realtime (after each action)")
 	f.StringVar((*string)(&o.Protocol), "protocol", "", "NAME: the targets: window (positives in the days after the cut), last-item or second-last-item (default: window, or last-item with a leave-one-out split)")
-	f.IntVar(&o.K, "k", 0, "N: also report recall, HR and NDCG for lists of this length (default: only for 10)")
+	f.IntVar(&o.K, "k", 0, "N: also report recall, HR and NDCG for lists of this length, or a ranker's HIT@N (default: only for 10, or HIT@3)")
+	f.StringVar(&against, "against", "", "RUN: an older model with which to compare this one")
+	f.StringVar(&require, "require", "", "VERDICT: not-worse fails with exit code 1 if the model is clearly worse than --against")
 	f.BoolVar(&o.SkipBaselines, "no-baselines", false, "evaluate only the model, which is faster")
 	addTowersFlag(cmd, &o.TowersOnly)
 	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "rank with the terms, and choose their weights on the window before the cut")
@@ -108,26 +124,51 @@ first have a label, such as a click, beside popularity.`,
 	return cmd
 }
 
+func loadEvaluated(cmd *cobra.Command, env cli.Env, flag, run string) (*open.Checkpoint, error) {
+	c, err := env.Opener.Stores.LoadCheckpointWithJob(cmd.Context(), run, cmd.ErrOrStderr())
+	if err == nil {
+		err = env.Opener.CheckModel(c)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w", flag, run, err)
+	}
+	return c, nil
+}
+
+const notWorse = "not-worse"
+
+func checkRequirement(require string, c *paired.Comparison) error {
+	if require == notWorse && c != nil && c.Verdict == paired.Worse {
+		return errors.New("--require " + notWorse + ": the model is clearly worse than --against")
+	}
+	return nil
+}
+
 // printEvaluation prints a report, and then a summary, since the tables scroll away.
 func printEvaluation(w io.Writer, r *evaluation.Report) error {
 	if err := r.Print(w); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\nSummary: Recall@10 on all targets of %d users\n%s", r.Users, r.FormatSummary("the model"))
+	if err == nil && r.Against != nil {
+		_, err = fmt.Fprintf(w, "\n%s\n", r.Against)
+	}
 	return err
 }
 
 // evaluateRanker prints how a ranking model sorts the items that were shown to users.
-func evaluateRanker(cmd *cobra.Command, env cli.Env, c *open.Checkpoint, o recommend.EvaluateOptions, jsonFile, htmlFile string) error {
+func evaluateRanker(
+	cmd *cobra.Command, env cli.Env, c *open.Checkpoint, o recommend.EvaluateOptions, jsonFile, htmlFile string,
+) (*paired.Comparison, error) {
 	if htmlFile != "" {
-		return exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
+		return nil, exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}
-	cli.NoteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut", "score", "count-all-users", "k")
-	report, err := recommend.EvaluateRankerOn(cmd.Context(), *env.Opener, o.Device, c, o.Data, cmd.ErrOrStderr())
+	cli.NoteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut", "score", "count-all-users")
+	report, err := recommend.EvaluateRanker(cmd.Context(), *env.Opener, c, o, cmd.ErrOrStderr())
 	if err != nil {
-		return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
+		return nil, errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 	}
-	return cli.PrintReport(cmd, jsonFile, report)
+	return report.Against, cli.PrintReport(cmd, jsonFile, report)
 }
 
 func writeHTML(file string, report *evaluation.Report) error {

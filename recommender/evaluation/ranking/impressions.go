@@ -6,17 +6,22 @@
 // The impressions are those of the requests from the ranking's cut on, which no ranker trains. Each
 // request is ranked with the user's actions before it.
 //
-// HIT@3 of a label sorts the impressions of a chunk by the score of the label, and counts the
-// impressions with the label among the first three. A chunk is a request, or what the import named
-// as one. Only chunks of at least four impressions count that have impressions with the label and
-// others. The figure is the mean over a user's chunks, then over users. Equal scores count by their
-// expected place. Random and Best are the values of a random and of a perfect order.
+// The figures of order sort the impressions of a chunk by the score of a label. A chunk is a
+// request, or what the import named as one. Only chunks count that have impressions with the label
+// and others. Each figure is the mean over a user's chunks, then over users, and equal scores count
+// by their expected place. Page AUC is the probability that an impression with the label is above
+// one without it. NDCG covers the whole chunk. HIT@k counts the impressions with the label among
+// the first k, in chunks of more than k.
 //
 // All impressions of a chunk are scored as of its first request, as if they had been one page. At
 // their own times, a click would raise the scores of the later impressions but not its own, and a
 // ranker that reads the last actions would look worse than chance.
 //
 // AUC and log loss are taken over all impressions, each scored at its own time.
+//
+// A ranker that reads positions gets the median one for all items, as on a server. Otherwise it
+// would be credited with the order of the logged page. Only the log loss and the predicted rate use
+// the logged positions, because the labels came about at those.
 //
 // # Intervals
 //
@@ -26,65 +31,72 @@
 package ranking
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 )
 
 // Impressions are the evaluated impressions of a data set, in the order of (user, time).
 type Impressions struct {
-	Meta     dataset.Ranking
-	User     []int32
-	Chunk    []int64
-	Labels   []int32   // bit l is label l
-	Counters []float32 // impressions x counters
+	Meta   dataset.Ranking
+	User   []int32
+	Chunk  []int64
+	Labels []int32 // bit l is label l
 	// Delay is the time after which a ranker knows an action. Score uses it.
 	Delay time.Duration
+	K     int // of HIT@k; 0 means 3
 
-	// Trained is what a ranker's checkpoint has recorded about its inputs. nil: the ranker has
-	// trained on this data set. Score uses it.
-	Trained *dataset.RankerInputs
-
-	requests []dataset.RequestRef
-	firsts   []dataset.RequestRef // the first request of each one's chunk; nil if each is its own
-	counters *dataset.Counters    // nil until they are needed
+	log      *impressions.Log
+	groups   []impressions.Group
+	requests []impressions.Request   // of all groups
+	firsts   []int                   // the first request of each one's chunk; nil if each is its own
+	counts   *impressions.ItemCounts // nil until they are needed
 }
 
-// Load returns the impressions of the requests from the ranking's cut on.
-func Load(ctx context.Context, d *dataset.Dataset) (*Impressions, error) {
-	meta := d.Meta()
-	if meta.Ranking == nil {
-		return nil, fmt.Errorf("data set %s has no ranking requests: import it with --requests", meta.Name)
-	}
-	all, err := d.LoadShown(ctx)
-	if err != nil {
-		return nil, err
-	}
-	p := &Impressions{Meta: *meta.Ranking}
-	counters := len(p.Meta.Counters)
-	for _, r := range all {
-		if r.TimeMS[r.Index] < p.Meta.CutMS {
-			continue
+// Selection narrows the requests that Load returns. The zero value selects all.
+type Selection struct {
+	FromMS    int64 // leaves out earlier requests
+	MostUsers int   // see impressions.Log.SampleUsers
+}
+
+// ErrNoRequests is the cause if Load finds nothing to evaluate.
+var ErrNoRequests = errors.New("no request is late enough for the evaluation")
+
+// Load returns the impressions of the requests from the ranking's cut on. They are valid until the
+// log is closed.
+func Load(ctx context.Context, log *impressions.Log, s Selection) (*Impressions, error) {
+	p := &Impressions{Meta: *log.Ranking(), log: log}
+	fromMS := max(s.FromMS, p.Meta.CutMS)
+	for _, users := range log.SampleUsers(cmp.Or(s.MostUsers, math.MaxInt), true) {
+		if fromMS >= p.Meta.UntilMS {
+			break
 		}
-		p.requests = append(p.requests, r)
-		lo, hi := int(r.Offset[r.Index]), int(r.Offset[r.Index+1])
-		for range hi - lo {
-			p.User, p.Chunk = append(p.User, r.User[r.Index]), append(p.Chunk, r.Chunk[r.Index])
+		g, err := log.LoadRequests(ctx, users, fromMS, p.Meta.UntilMS)
+		if err != nil {
+			return nil, err
 		}
-		p.Labels = append(p.Labels, r.Labels[lo:hi]...)
-		p.Counters = append(p.Counters, r.Counters[lo*counters:hi*counters]...)
+		p.groups = append(p.groups, g)
+		p.requests = append(p.requests, g.Requests...)
 	}
 	if len(p.requests) == 0 {
-		return nil, fmt.Errorf("no request is late enough for the evaluation, which begins at %s; "+
-			"`ringleader data add` with a date as --rank-cut makes a data set that keeps the last days for it",
-			time.UnixMilli(p.Meta.CutMS).UTC().Format(time.DateTime))
+		return nil, fmt.Errorf("%w, which begins at %s; `ringleader data add` with a date or last-day as --rank-cut "+
+			"makes a data set that keeps the last days for it", ErrNoRequests, time.UnixMilli(fromMS).UTC().Format(time.DateTime))
+	}
+	for _, r := range p.requests {
+		for _, labels := range r.Labels() {
+			p.User = append(p.User, r.User)
+			p.Chunk = append(p.Chunk, r.Chunk())
+			p.Labels = append(p.Labels, labels)
+		}
 	}
 	p.findFirsts()
 	return p, nil
@@ -92,16 +104,16 @@ func Load(ctx context.Context, d *dataset.Dataset) (*Impressions, error) {
 
 // findFirsts finds the first request of each request's chunk.
 func (p *Impressions) findFirsts() {
-	ofUser := map[int64]dataset.RequestRef{}
+	ofUser := map[int64]int{}
 	hasLater := false
 	for k, r := range p.requests {
-		if k > 0 && r.User[r.Index] != p.requests[k-1].User[p.requests[k-1].Index] {
-			ofUser = map[int64]dataset.RequestRef{}
+		if k > 0 && r.User != p.requests[k-1].User {
+			ofUser = map[int64]int{}
 		}
-		first, isLater := ofUser[r.Chunk[r.Index]]
+		first, isLater := ofUser[r.Chunk()]
 		if !isLater {
-			first = r
-			ofUser[r.Chunk[r.Index]] = r
+			first = k
+			ofUser[r.Chunk()] = k
 		}
 		hasLater = hasLater || isLater
 		p.firsts = append(p.firsts, first)
@@ -111,12 +123,11 @@ func (p *Impressions) findFirsts() {
 	}
 }
 
-// readCounters returns the counters of the data set, or nil if it is too old to have their scales.
-func (p *Impressions) readCounters(ctx context.Context, d *dataset.Dataset) (_ *dataset.Counters, err error) {
-	if p.counters == nil && len(p.Meta.Scales) > 0 {
-		p.counters, err = d.ReadCounters(ctx)
+func (p *Impressions) countItems(ctx context.Context) (_ *impressions.ItemCounts, err error) {
+	if p.counts == nil {
+		p.counts, err = p.log.CountItems(ctx, p.Meta.CutMS)
 	}
-	return p.counters, err
+	return p.counts, err
 }
 
 // Scores has a score for each impression and label. A higher score means that the label is more
@@ -124,16 +135,17 @@ func (p *Impressions) readCounters(ctx context.Context, d *dataset.Dataset) (_ *
 type Scores struct {
 	Name   string
 	Logits []float32 // impressions x labels
-	// ChunkLogits are the scores as of the first request of each chunk. nil: the same as Logits.
-	ChunkLogits []float32
+	// ChunkLogits are the scores as of the first request of each chunk, and LoggedLogits those at the
+	// logged positions. nil: the same as Logits.
+	ChunkLogits, LoggedLogits []float32
 }
 
-// inChunks returns the scores by which a chunk is sorted.
-func (s *Scores) inChunks() *Scores {
-	if s.ChunkLogits == nil {
+// orLogits returns other logits of the same ranker as its scores, or s if they are nil.
+func (s *Scores) orLogits(other []float32) *Scores {
+	if other == nil {
 		return s
 	}
-	return &Scores{Name: s.Name, Logits: s.ChunkLogits}
+	return &Scores{Name: s.Name, Logits: other}
 }
 
 // newScores checks that all scores are finite. NaN has no place in an order.
@@ -184,38 +196,27 @@ func (p *Impressions) ReadScores(text string) (*Scores, error) {
 	return s, nil
 }
 
-// Popularity scores each impression by how often its item had the label before, among the
-// impressions of all users; without earlier impressions by the actions of the last weeks.
-func (p *Impressions) Popularity() (*Scores, error) {
-	logits, err := p.selectRates(p.Counters)
+// Popularity scores each impression by how often its item had the label before that day, among the
+// impressions of all users.
+func (p *Impressions) Popularity(ctx context.Context) (*Scores, error) {
+	counts, err := p.countItems(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out := &Scores{Name: "popularity", Logits: logits}
-	if p.firsts == nil || p.counters == nil { // Score has read them if a chunk has several days
-		return out, nil
+	averages := make([]float64, len(p.Meta.Labels))
+	copy(averages, p.Meta.LabelRates)
+	appendRates := func(rates []float32, r, asOf impressions.Request) []float32 {
+		for _, item := range r.AppendItems(nil) {
+			rates = counts.AppendRates(rates, item, asOf.TimeMS(), averages)
+		}
+		return rates
 	}
-	var counters []float32
+	out := &Scores{Name: "popularity"}
 	for k, r := range p.requests {
-		first := p.firsts[k]
-		counters = p.counters.AppendRequest(counters, r.User[r.Index], r.Item[r.Offset[r.Index]:r.Offset[r.Index+1]], first.TimeMS[first.Index])
-	}
-	out.ChunkLogits, err = p.selectRates(counters)
-	return out, err
-}
-
-// selectRates returns the item's rate of each label, from the counters of all impressions.
-func (p *Impressions) selectRates(all []float32) ([]float32, error) {
-	labels, counters := len(p.Meta.Labels), len(p.Meta.Counters)
-	rates := make([]float32, len(p.User)*labels)
-	for l, label := range p.Meta.Labels {
-		c := slices.Index(p.Meta.Counters, "item_rate_"+label)
-		if c < 0 {
-			return nil, fmt.Errorf("the data set has no counter item_rate_%s", label)
-		}
-		for i := range p.User {
-			rates[i*labels+l] = all[i*counters+c]
+		out.Logits = appendRates(out.Logits, r, r)
+		if p.firsts != nil {
+			out.ChunkLogits = appendRates(out.ChunkLogits, r, p.requests[p.firsts[k]])
 		}
 	}
-	return rates, nil
+	return out, nil
 }

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 )
 
 // A feature that was computed after the request, such as a price from a table of sales, can give
@@ -23,14 +23,14 @@ const (
 
 // FindLeaks returns a note for each feature that alone predicts a label almost perfectly.
 func (p *Impressions) FindLeaks() (notes []string) {
-	e := p.Meta.Features
-	numbers, categories := e.CountFeatures()
-	for f, feature := range e.ListFeatures() {
+	numbers, categories := p.Meta.ListColumns()
+	for f, feature := range slices.Concat(numbers, categories) {
 		var groups []int32
-		if f < numbers {
-			groups = groupNumbers(listColumn(p.requests, f, numbers, func(part *dataset.RequestPart) []float32 { return part.Numbers }))
+		if f < len(numbers) {
+			groups = groupNumbers(listColumn(p.requests, func(r impressions.Request, i int) float32 { return r.Number(i, f) }))
 		} else {
-			groups = listColumn(p.requests, f-numbers, categories, func(part *dataset.RequestPart) []int32 { return part.Categories })
+			var names impressions.Names
+			groups = listColumn(p.requests, func(r impressions.Request, i int) int32 { return names.Add(r.Category(i, f-len(numbers))) })
 		}
 		for l, label := range p.Meta.Labels {
 			if area := p.measureGroups(groups, l); area >= suspectAUC {
@@ -42,12 +42,11 @@ func (p *Impressions) FindLeaks() (notes []string) {
 	return notes
 }
 
-// listColumn returns one of the n values that each impression has in a table.
-func listColumn[T any](requests []dataset.RequestRef, column, n int, table func(*dataset.RequestPart) []T) (values []T) {
+// listColumn returns a value for each impression.
+func listColumn[T any](requests []impressions.Request, read func(r impressions.Request, i int) T) (values []T) {
 	for _, r := range requests {
-		all := table(r.RequestPart)
-		for i := r.Offset[r.Index]; i < r.Offset[r.Index+1]; i++ {
-			values = append(values, all[int(i)*n+column])
+		for i := range r.Labels() {
+			values = append(values, read(r, i))
 		}
 	}
 	return values

@@ -31,8 +31,8 @@ type ListFigure struct {
 
 // AddLists adds a description of the lists that rankers make to a report. It sorts the items of
 // each request by the scores of the first label. The first ranker is the base.
-func (p *Impressions) AddLists(ctx context.Context, r *Report, d *dataset.Dataset, rankers ...Ranker) error {
-	d = d.ForRanker()
+func (p *Impressions) AddLists(ctx context.Context, r *Report, rankers ...Ranker) error {
+	d := p.log.Data()
 	interest, _, err := d.Interests(ctx)
 	if err != nil {
 		return err
@@ -61,12 +61,12 @@ func (p *Impressions) AddLists(ctx context.Context, r *Report, d *dataset.Datase
 func (p *Impressions) describeLists(d *dataset.Dataset, interest []int32, scores []float32) (interests, newest []float64) {
 	last, lists, next := int32(-1), 0.0, 0
 	for _, r := range p.requests {
-		items := r.Item[r.Offset[r.Index]:r.Offset[r.Index+1]]
+		items := r.AppendItems(nil)
 		own := scores[next:][:len(items)]
 		next += len(items)
-		user := r.User[r.Index]
-		past := d.User(int(user))
-		known := past.Past(r.TimeMS[r.Index] - p.Delay.Milliseconds())
+		user := r.User
+		past := d.Actions(int(user))
+		known := past.Past(r.TimeMS() - p.Delay.Milliseconds())
 		if known == 0 || len(items) < listLength {
 			continue
 		}

@@ -5,77 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/internal/stats"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 )
-
-const (
-	hitsAt     = 3
-	leastChunk = 4 // impressions
-)
-
-// userHits has HIT@3 for each user with a usable chunk.
-type userHits struct {
-	user         []int32
-	hits         []float64
-	random, best float64 // means over users, of a random and of a perfect order
-}
-
-// hitsOf computes HIT@3 for a label.
-func (p *Impressions) hitsOf(label int, scores []float32) userHits {
-	var out userHits
-	var randoms, bests []float64
-	order := make([]int, len(p.User))
-	for i := range order {
-		order[i] = i
-	}
-	slices.SortFunc(order, func(a, b int) int {
-		return cmp.Or(cmp.Compare(p.User[a], p.User[b]), cmp.Compare(p.Chunk[a], p.Chunk[b]), cmp.Compare(scores[b], scores[a]))
-	})
-	chunks := 0.0
-	for lo := 0; lo < len(order); {
-		hi := lo
-		for hi < len(order) && p.User[order[hi]] == p.User[order[lo]] && p.Chunk[order[hi]] == p.Chunk[order[lo]] {
-			hi++
-		}
-		chunk := order[lo:hi]
-		lo = hi
-		positive := 0
-		for _, i := range chunk {
-			positive += int(p.Labels[i] >> label & 1)
-		}
-		if len(chunk) < leastChunk || positive == 0 || positive == len(chunk) {
-			continue
-		}
-		user := p.User[chunk[0]]
-		if n := len(out.user); n == 0 || out.user[n-1] != user {
-			out.user, out.hits = append(out.user, user), append(out.hits, 0)
-			randoms, bests, chunks = append(randoms, 0), append(bests, 0), 0
-		}
-		chunks++
-		at := len(out.user) - 1
-		addMean := func(mean *float64, x float64) { *mean += (x - *mean) / chunks }
-		addMean(&out.hits[at], p.expectedHits(label, chunk, scores))
-		addMean(&randoms[at], float64(positive*hitsAt)/float64(len(chunk)))
-		addMean(&bests[at], float64(min(positive, hitsAt)))
-	}
-	out.random, out.best = stats.Mean(randoms), stats.Mean(bests)
-	return out
-}
-
-// expectedHits returns the expected number of impressions with the label among the first three of a
-// sorted chunk, over all orders of equal scores.
-func (p *Impressions) expectedHits(label int, chunk []int, scores []float32) (hits float64) {
-	for lo := 0; lo < min(len(chunk), hitsAt); {
-		hi, positive := lo, 0
-		for hi < len(chunk) && scores[chunk[hi]] == scores[chunk[lo]] {
-			positive += int(p.Labels[chunk[hi]] >> label & 1)
-			hi++
-		}
-		hits += float64(positive) * min(1, float64(hitsAt-lo)/float64(hi-lo))
-		lo = hi
-	}
-	return hits
-}
 
 // AUC returns the area under the curve of a label, or 0 if all impressions have the label, or none.
 func (p *Impressions) AUC(s *Scores, label int) float64 {
@@ -143,12 +74,45 @@ func (a *auc) weighted(weight []float64) float64 {
 	return pairs / (positives * below)
 }
 
-// logLossOf returns the mean cross-entropy of a label's logits.
-func (p *Impressions) logLossOf(label int, logits []float32) float64 {
-	sum := 0.0
+// crossEntropy returns the loss of a logit, given whether the impression has the label.
+func crossEntropy(logit float32, label int32) float64 {
+	x := float64(logit)
+	return max(x, 0) - x*float64(label) + math.Log1p(math.Exp(-math.Abs(x)))
+}
+
+// measureProbabilities returns the mean cross-entropy of a label's logits, and the mean of their
+// probabilities.
+func (p *Impressions) measureProbabilities(label int, logits []float32) (loss, rate float64) {
 	for i, z := range logits {
-		x := float64(z)
-		sum += max(x, 0) - x*float64(p.Labels[i]>>label&1) + math.Log1p(math.Exp(-math.Abs(x)))
+		loss += crossEntropy(z, p.Labels[i]>>label&1)
+		rate += 1 / (1 + math.Exp(-float64(z)))
 	}
-	return sum / float64(len(logits))
+	return loss / float64(len(logits)), rate / float64(len(logits))
+}
+
+// measureEntropy returns the log loss of the best constant for a label with a rate.
+func measureEntropy(rate float64) float64 {
+	if rate == 0 || rate == 1 {
+		return 0
+	}
+	return -rate*math.Log(rate) - (1-rate)*math.Log1p(-rate)
+}
+
+// CompareLosses compares the log loss of two rankers, summed over the labels.
+func (p *Impressions) CompareLosses(s, old *Scores) *paired.Comparison {
+	labels := len(p.Meta.Labels)
+	now, before := s.orLogits(s.LoggedLogits).Logits, old.orLogits(old.LoggedLogits).Logits
+	var users []paired.User
+	for i, bits := range p.Labels {
+		if i == 0 || p.User[i] != p.User[i-1] {
+			users = append(users, paired.User{})
+		}
+		u := &users[len(users)-1]
+		u.Weight++
+		for l := range labels {
+			u.New += crossEntropy(now[i*labels+l], bits>>l&1)
+			u.Old += crossEntropy(before[i*labels+l], bits>>l&1)
+		}
+	}
+	return paired.Compare(paired.LogLoss, users)
 }

@@ -3,6 +3,7 @@ package ranking
 import (
 	"encoding/binary"
 	"encoding/json"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 )
 
 // randomImpressions returns impressions of users with chunks of 1 to 7, and scores with many ties.
@@ -36,7 +38,7 @@ func TestHits(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	p, all := randomImpressions(rng)
 	scores := (&Scores{Logits: all}).of(1, 2)
-	got := p.hitsOf(1, scores)
+	got := p.measureOrder(1, scores).hitsAt3.means
 	const draws = 4000
 	byUser := map[int32]float64{}
 	for u := range int32(30) {
@@ -75,16 +77,77 @@ func TestHits(t *testing.T) {
 			byUser[u] = sum / float64(n)
 		}
 	}
-	if len(got.user) != len(byUser) || len(byUser) < 10 {
-		t.Fatalf("%d users with a usable chunk, want %d", len(got.user), len(byUser))
+	if len(got) != len(byUser) || len(byUser) < 10 {
+		t.Fatalf("%d users with a usable chunk, want %d", len(got), len(byUser))
 	}
-	for k, u := range got.user {
-		if math.Abs(got.hits[k]-byUser[u]) > .05 {
-			t.Errorf("user %d: %.3f hits, want %.3f", u, got.hits[k], byUser[u])
+	for k, u := range slices.Sorted(maps.Keys(byUser)) {
+		if math.Abs(got[k]-byUser[u]) > .05 {
+			t.Errorf("user %d: %.3f hits, want %.3f", u, got[k], byUser[u])
 		}
 	}
-	if !(got.random < got.best && got.best <= 3) {
-		t.Errorf("random %g, best %g", got.random, got.best)
+	if random, best := p.measureLimits(1); !(random.hitsAt3.average() < best.hitsAt3.average() && best.hitsAt3.average() <= 3) {
+		t.Errorf("random %+v, best %+v", random, best)
+	}
+}
+
+// The judge lists all orders of a page that its scores allow.
+func TestOrderOfRandomPages(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 200 {
+		n := 3 + rng.IntN(4)
+		p := &Impressions{User: make([]int32, n), Chunk: make([]int64, n), K: 2}
+		scores := make([]float32, n)
+		for i := range scores {
+			scores[i] = float32(rng.IntN(3))
+		}
+		p.Labels = append([]int32{0, 1}, make([]int32, n-2)...)
+		for i := 2; i < n; i++ {
+			p.Labels[i] = int32(rng.IntN(2))
+		}
+		var orders, pairs, gain, hits float64
+		var visit func(first []int)
+		visit = func(first []int) {
+			for i := range n {
+				if !slices.Contains(first, i) && (len(first) == 0 || scores[i] <= scores[first[len(first)-1]]) {
+					visit(append(slices.Clip(first), i))
+				}
+			}
+			if len(first) < n {
+				return
+			}
+			orders++
+			for place, i := range first {
+				has := float64(p.Labels[i])
+				gain += has / math.Log2(float64(place+2))
+				hits += has * float64(min(max(p.K-place, 0), 1))
+				for _, below := range first[place:] {
+					pairs += has * float64(1-p.Labels[below])
+				}
+			}
+		}
+		visit(nil)
+		var positives, bestGain float64
+		for _, label := range p.Labels {
+			if label == 1 {
+				positives++
+				bestGain += 1 / math.Log2(positives+1)
+			}
+		}
+		o := p.measureOrder(0, scores)
+		got := []float64{o.auc.average(), o.ndcg.average(), o.hitsAtK.average()}
+		want := []float64{pairs / orders / (positives * (float64(n) - positives)), gain / orders / bestGain, hits / orders}
+		if !slices.EqualFunc(got, want, func(a, b float64) bool { return math.Abs(a-b) < 1e-9 }) {
+			t.Fatalf("labels %v, scores %v: page AUC, NDCG and HIT@2 are %v, want %v", p.Labels, scores, got, want)
+		}
+	}
+}
+
+func TestCompareLosses(t *testing.T) {
+	p, random := randomImpressions(rand.New(rand.NewPCG(5, 6)))
+	bad, constant := &Scores{Logits: random}, &Scores{Logits: make([]float32, len(random))}
+	worse, better, same := p.CompareLosses(bad, constant), p.CompareLosses(constant, bad), p.CompareLosses(bad, bad)
+	if worse.Verdict != paired.Worse || better.Verdict != paired.Better || same.Verdict != paired.Unclear || math.Abs(worse.Old-2*math.Ln2) > 1e-9 {
+		t.Errorf("worse %+v, better %+v, the same %+v", *worse, *better, *same)
 	}
 }
 
@@ -198,19 +261,16 @@ func TestLists(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	p, err := Load(t.Context(), d)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := loadAll(t, d)
 	interest, _, err := d.Interests(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	var newest []float32
 	for _, r := range p.requests {
-		past := d.User(int(r.User[r.Index]))
-		last := interest[past.Item[past.Past(r.TimeMS[r.Index])-1]]
-		for _, item := range r.Item[r.Offset[r.Index]:r.Offset[r.Index+1]] {
+		past := d.ForRanker().User(int(r.User))
+		last := interest[past.Item[past.Past(r.TimeMS())-1]]
+		for _, item := range r.AppendItems(nil) {
 			score := float32(0)
 			if interest[item] == last {
 				score = 1
@@ -222,7 +282,7 @@ func TestLists(t *testing.T) {
 	describe := func(delay time.Duration) (constant, newest ListFigure) {
 		var r Report
 		p.Delay = delay
-		if err := p.AddLists(t.Context(), &r, d, rankers...); err != nil {
+		if err := p.AddLists(t.Context(), &r, rankers...); err != nil {
 			t.Fatal(err)
 		}
 		return r.Lists[0], r.Lists[1]

@@ -2,14 +2,11 @@ package ranking
 
 import (
 	"fmt"
-	"io"
 	"math"
 	"slices"
-	"strings"
-	"text/tabwriter"
 
-	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/stats"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 )
 
 // Report compares rankers with a base.
@@ -17,9 +14,12 @@ type Report struct {
 	Data        string        `json:"data"`
 	Impressions int           `json:"impressions"`
 	Base        string        `json:"base"` // name of the ranker that the others are compared with
+	K           int           `json:"k"`    // of HIT@k
 	Labels      []LabelReport `json:"labels"`
 	Lists       []ListFigure  `json:"lists,omitempty"` // see AddLists
 	Notes       []string      `json:"notes,omitempty"` // reasons to doubt the figures
+	// Against compares the model with another ranker, see CompareLosses.
+	Against *paired.Comparison `json:"against,omitempty"`
 }
 
 // LabelReport has the figures of one label.
@@ -30,6 +30,12 @@ type LabelReport struct {
 	Random   float64  `json:"random"`   // HIT@3 of a random order
 	Best     float64  `json:"best"`     // HIT@3 of a perfect order
 	Rankers  []Figure `json:"rankers"`
+
+	Pages         int     `json:"pages"` // chunks with the label and without
+	RandomNDCG    float64 `json:"random_ndcg"`
+	RandomHitsAtK float64 `json:"random_hit_at_k"`
+	Rate          float64 `json:"observed_rate"`
+	ConstantLoss  float64 `json:"constant_log_loss"` // of predicting that rate for every impression
 }
 
 // Figure has the figures of one ranker, averaged over its seeds.
@@ -41,6 +47,11 @@ type Figure struct {
 	SeedHits []float64 `json:"hit_at_3_seeds"`
 	AUC      float64   `json:"auc"`      // 0 if all impressions have the label, or none
 	LogLoss  float64   `json:"log_loss"` // 0 for scores that are no probabilities
+
+	PageAUC float64 `json:"page_auc"`
+	NDCG    float64 `json:"ndcg"`
+	HitsAtK float64 `json:"hit_at_k"`
+	Rate    float64 `json:"predicted_rate"` // 0 for scores that are no probabilities
 
 	// Against the base; 0 for the base itself.
 	Lift         float64    `json:"lift"` // of HIT@3: .01 is 1 %
@@ -64,13 +75,13 @@ type Ranker struct {
 
 // Compare computes all figures. The first ranker is the base.
 func (p *Impressions) Compare(data string, rankers ...Ranker) *Report {
-	r := &Report{Data: data, Impressions: len(p.User), Base: rankers[0].Name}
+	r := &Report{Data: data, Impressions: len(p.User), Base: rankers[0].Name, K: p.chooseK()}
 	for l, label := range p.Meta.Labels {
 		r.Labels = append(r.Labels, p.compareLabel(l, label, rankers))
 	}
 	if !slices.ContainsFunc(r.Labels, func(l LabelReport) bool { return l.Users > 0 }) {
 		r.Notes = append(r.Notes, fmt.Sprintf("there is no HIT@3, because no request has %d or more impressions, with and without a label. "+
-			"If the rows of a page have different times, import with --request-id COLUMN; if items are shown one at a time, group them with a column chunk", leastChunk))
+			"If the rows of a page have different times, import with --request-id COLUMN; if items are shown one at a time, group them with a column chunk", hitsAt+1))
 	}
 	r.Notes = append(r.Notes, p.FindLeaks()...)
 	return r
@@ -81,26 +92,37 @@ func (p *Impressions) compareLabel(l int, label string, rankers []Ranker) LabelR
 	for _, bits := range p.Labels {
 		out.Positive += int(bits >> l & 1)
 	}
+	random, best := p.measureLimits(l)
+	out.Users, out.Pages = len(random.hitsAt3.means), random.chunks
+	out.Random, out.Best = random.hitsAt3.average(), best.hitsAt3.average()
+	out.RandomNDCG, out.RandomHitsAtK = random.ndcg.average(), random.hitsAtK.average()
+	out.Rate = float64(out.Positive) / float64(len(p.Labels))
+	out.ConstantLoss = measureEntropy(out.Rate)
+	labels := len(p.Meta.Labels)
 	var base []float64 // HIT@3 by user
 	var baseAUC []*auc
 	for _, ranker := range rankers {
 		f := Figure{Name: ranker.Name, Seeds: len(ranker.Seeds)}
 		var hits, bySeed []float64
 		var areas []*auc
+		share := 1 / float64(len(ranker.Seeds))
 		for _, s := range ranker.Seeds {
-			scores := s.of(l, len(p.Meta.Labels))
-			h := p.hitsOf(l, s.inChunks().of(l, len(p.Meta.Labels)))
-			out.Users, out.Random, out.Best = len(h.user), h.random, h.best
-			hits, bySeed = addTo(hits, h.hits, 1/float64(len(ranker.Seeds))), append(bySeed, stats.Mean(h.hits))
-			a := p.newAUC(l, scores)
+			o := p.measureOrder(l, s.orLogits(s.ChunkLogits).of(l, labels))
+			hits, bySeed = addTo(hits, o.hitsAt3.means, share), append(bySeed, o.hitsAt3.average())
+			f.PageAUC += share * o.auc.average()
+			f.NDCG += share * o.ndcg.average()
+			f.HitsAtK += share * o.hitsAtK.average()
+			a := p.newAUC(l, s.of(l, labels))
 			areas = append(areas, a)
-			f.AUC += a.unweighted() / float64(len(ranker.Seeds))
+			f.AUC += share * a.unweighted()
 			if !ranker.Plain {
-				f.LogLoss += p.logLossOf(l, scores) / float64(len(ranker.Seeds))
+				loss, rate := p.measureProbabilities(l, s.orLogits(s.LoggedLogits).of(l, labels))
+				f.LogLoss += share * loss
+				f.Rate += share * rate
 			}
 		}
 		f.Hits, f.HitsSD, f.SeedHits = stats.Mean(hits), deviation(bySeed), bySeed
-		if base == nil {
+		if baseAUC == nil {
 			base, baseAUC = hits, areas
 		} else {
 			f.Lift, f.LiftInterval = compareHits(hits, base)
@@ -174,56 +196,4 @@ func (p *Impressions) compareAUC(x, base []*auc) (gain float64, interval [2]floa
 		}
 		return difference(weight)
 	})
-}
-
-// figuresExplained follows the tables.
-const figuresExplained = `HIT@3     impressions with the label among the first 3 of a request, averaged over users
-AUC       probability that an impression with the label is above one without it, over all requests
-log loss  of the probabilities; lower is better
-95 %      intervals over users; the spread over the seeds of the training (sd) is not in them
-`
-
-// Print writes the report as tables for a terminal.
-func (r *Report) Print(w io.Writer) error { return WriteText(w, r) }
-
-// WriteText writes reports as tables for a terminal, and explains the figures.
-func WriteText(w io.Writer, reports ...*Report) error {
-	var b strings.Builder
-	for _, r := range reports {
-		r.writeLabels(&b)
-		r.writeLists(&b)
-		for _, note := range r.Notes {
-			fmt.Fprintf(&b, "\nwarning: %s\n", printable.Escape(note))
-		}
-		b.WriteString("\n")
-	}
-	b.WriteString(figuresExplained)
-	if _, err := io.WriteString(w, b.String()); err != nil {
-		return fmt.Errorf("write evaluation: %w", err)
-	}
-	return nil
-}
-
-func (r *Report) writeLabels(b *strings.Builder) {
-	fmt.Fprintf(b, "%s: %d impressions\n", r.Data, r.Impressions)
-	for _, l := range r.Labels {
-		fmt.Fprintf(b, "\n%s: %d impressions with it; HIT@3 of %d users, random %.3f, best possible %.3f\n", l.Label, l.Positive, l.Users, l.Random, l.Best)
-		t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-		fmt.Fprintf(t, "\tHIT@3\tover seeds\tlift over %s, 95 %%\tAUC\tgain, 95 %%\tlog loss\n", r.Base)
-		for _, f := range l.Rankers {
-			lift, gain, loss, spread := "", "", "", ""
-			if f.Name != r.Base {
-				lift = formatChange(f.Lift, f.LiftInterval)
-				gain = fmt.Sprintf("%+.3f (%+.3f to %+.3f)", f.AUCGain, f.AUCInterval[0], f.AUCInterval[1])
-			}
-			if f.LogLoss > 0 {
-				loss = fmt.Sprintf("%.4f", f.LogLoss)
-			}
-			if f.Seeds > 1 {
-				spread = fmt.Sprintf("sd %.4f of %d", f.HitsSD, f.Seeds)
-			}
-			fmt.Fprintf(t, "%s\t%.3f\t%s\t%s\t%.3f\t%s\t%s\n", f.Name, f.Hits, spread, lift, f.AUC, gain, loss)
-		}
-		_ = t.Flush() // a strings.Builder returns no errors
-	}
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
-	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu"
 )
 
@@ -39,9 +40,17 @@ func loadPages(t *testing.T, rows []pagelog.Row, shown string) (*dataset.Dataset
 	d, err := dataset.OpenAll(t.Context(), dataset.Dir(o.Out), t.TempDir())
 	noError(t, err)
 	t.Cleanup(func() { noError(t, d.Close()) })
-	p, err := Load(t.Context(), d)
+	return d, loadAll(t, d)
+}
+
+func loadAll(t *testing.T, d *dataset.Dataset) *Impressions {
+	t.Helper()
+	log, err := impressions.Open(t.Context(), d)
 	noError(t, err)
-	return d, p
+	t.Cleanup(func() { noError(t, log.Close()) })
+	p, err := Load(t.Context(), log, Selection{})
+	noError(t, err)
+	return p
 }
 
 func scoreUntrained(t *testing.T, d *dataset.Dataset, p *Impressions) *Scores {
@@ -51,8 +60,10 @@ func scoreUntrained(t *testing.T, d *dataset.Dataset, p *Impressions) *Scores {
 	what := spec.What
 	what.Task, what.Model = recspec.TaskRank, recspec.Model{}
 	what.Ranker = recspec.Ranker{User: "pinnersage", Past: 10, Match: true, Tower: recspec.TowerMean, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
-	m, err := model.NewRanker(what, d.Meta())
+	what.DataDigest = d.Meta().Digest
+	r, err := p.OpenRanker(t.Context(), ranker.Trained{What: what})
 	noError(t, err)
+	m := r.Network
 	flat := make([]float32, m.Size())
 	noError(t, m.Init(flat))
 	var params []checkpoints.Tensor
@@ -62,7 +73,7 @@ func scoreUntrained(t *testing.T, d *dataset.Dataset, p *Impressions) *Scores {
 	dev, err := cpu.Open(cpu.Options{})
 	noError(t, err)
 	defer func() { noError(t, dev.Close()) }()
-	scores, err := p.Score(t.Context(), d, what, params, dev)
+	scores, err := p.Score(t.Context(), r, params, dev, Hourly)
 	noError(t, err)
 	return scores
 }

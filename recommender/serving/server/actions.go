@@ -154,7 +154,7 @@ func (c *catalogue) listRecalled(q *query, entries []recent.Entry, sent []addedA
 			continue // it was stored under a data set with other types or surfaces
 		}
 		if !isKnown {
-			q.unknown = append(q.unknown, e.Item)
+			q.addUnknownAction(e.Item, a.action)
 			continue
 		}
 		if !slices.ContainsFunc(sent, func(b addedAction) bool { return b.event == a.event }) {

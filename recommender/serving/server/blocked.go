@@ -22,7 +22,8 @@ const blockedEvery = time.Second
 type blockedList struct {
 	text  string
 	ids   []string
-	users dataset.Erased // the hashes of ids, if they are users
+	items map[string]bool // the ids by spelling.Canonical, if they are items
+	users dataset.Erased  // the hashes of ids, if they are users
 }
 
 // blockedItems is the server's current blockedList in the numbers of one catalogue.
@@ -98,6 +99,10 @@ func (s *server) readBlocked() error {
 	list, err := readChangedList(s.BlockedItems, s.blocked.Load(), c.hasItem)
 	if list == nil {
 		return err
+	}
+	list.items = map[string]bool{}
+	for _, id := range list.ids {
+		list.items[spelling.Canonical(id)] = true
 	}
 	s.blocked.Store(list)
 

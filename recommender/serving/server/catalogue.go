@@ -19,7 +19,7 @@ type catalogue struct {
 	data       *dataset.Dataset
 	users      *dataset.Dataset   // data, or its ForRanker if the server ranks
 	scoring    *scoring.Catalogue // nil if no model has terms
-	counters   *dataset.Counters  // for the ranker; nil before the first one
+	counts     *counts            // for the ranker; nil before the first one
 	readers    sync.WaitGroup     // handlers that read the data set
 	popularity popularity
 	interests  map[string][]int32 // the items of each interest, with retired ones
@@ -37,8 +37,7 @@ type catalogue struct {
 	// how the stored ids write whole numbers
 	itemSpelling, userSpelling spelling.Numbers
 
-	features       *featureTable // nil unless the server has a ranker with features
-	retiredOutside bitset.Set    // retired items that only the ranker knows
+	retiredOutside bitset.Set // retired items that only the ranker knows
 
 	blocked  blockedItems
 	removals *removals
@@ -88,9 +87,9 @@ func sortByPopularity(d *dataset.Dataset, scores []float64) popularity {
 }
 
 // listShown lists the items that were shown most before the as-of time.
-func (c *catalogue) listShown(counters *dataset.Counters) []string {
+func (c *catalogue) listShown() []string {
 	ids := []string{}
-	for _, i := range counters.MostShown(candidatesToRank, c.asOfMS+1) {
+	for _, i := range c.counts.items.MostShown(candidatesToRank, c.asOfMS+1) {
 		ids = append(ids, c.itemID(i))
 	}
 	return ids

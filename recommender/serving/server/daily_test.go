@@ -85,7 +85,7 @@ func TestWaitingRequestFollowsTheData(t *testing.T) {
 	})
 	stopPool(s)
 	request := Request{User: "user000001", Count: 60}
-	q, err := s.catalogue.checkRequest(&request, recall{})
+	q, err := s.catalogue.checkRequest(&request, recall{}, s.pool.Load().findFeatureTable())
 	noError(t, err)
 	waiting := &task{ctx: t.Context(), request: &request, query: q, checked: s.catalogue, done: make(chan result, 1)}
 	s.queue <- waiting

@@ -2,30 +2,81 @@ package server
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 )
 
-// featureTable has what a server knows about the ranker's own features.
+// featureTable has what a server knows about its ranker's own features.
 type featureTable struct {
-	encoding *dataset.Encoding
-	all      []dataset.Feature // see Encoding.ListFeatures, whose indices this file uses
+	encoding *dataset.FeatureEncoding
+	all      []dataset.Feature // see FeatureEncoding.ListFeatures, whose indices this file uses
 	indices  map[string]int    // by the name in small letters
-	items    *dataset.ItemFeatures
+	items    *impressions.ItemFeatures
+	// position is the name of the place on the page, in small letters. A client that sends it is
+	// ignored, since the ranking is what decides that place.
+	position string
+	// byNumber has the row of each number that is the value of a category, by category.
+	byNumber []map[string]int32
 }
 
-func newFeatureTable(e *dataset.Encoding, items *dataset.ItemFeatures) *featureTable {
-	t := &featureTable{encoding: e, all: e.ListFeatures(), indices: map[string]int{}, items: items}
+func readFeatureTable(ctx context.Context, log *impressions.Log, e *dataset.Encoding) (_ *featureTable, err error) {
+	t := &featureTable{encoding: cmp.Or(e.Features, &dataset.FeatureEncoding{}), indices: map[string]int{}}
+	t.all = t.encoding.ListFeatures()
 	for f, feature := range t.all {
 		t.indices[strings.ToLower(feature.Name)] = f
 	}
-	return t
+	if t.position = log.Ranking().NamePosition(); e.Positions != nil {
+		t.position = e.Positions.Name
+	}
+	t.position = strings.ToLower(t.position)
+	for _, category := range t.encoding.Categories {
+		rows := map[string]int32{}
+		for row, value := range slices.Backward(category.Values) {
+			if number, ok := shortenNumber(value); ok {
+				rows[number] = int32(row)
+			}
+		}
+		t.byNumber = append(t.byNumber, rows)
+	}
+	t.items, err = log.ReadItemFeatures(ctx, e.Features)
+	return t, err
+}
+
+// decimal matches a number without an exponent, and captures its sign and its significant digits.
+var decimal = regexp.MustCompile(`^(?:\+|(-))?0*(\d*)(?:\.(\d*?)0*)?$`)
+
+// shortenNumber returns the same text for all ways to write a decimal number. It is exact, since
+// long ids differ only in digits that a float64 lacks.
+func shortenNumber(text string) (number string, ok bool) {
+	parts := decimal.FindStringSubmatch(text)
+	if parts == nil || !strings.ContainsAny(text, "0123456789") {
+		return "", false
+	}
+	return parts[1] + parts[2] + "." + parts[3], true
+}
+
+// findRow returns the row of a category's value. A JSON number also finds a value that the log has
+// written with other zeros, such as 0.50, because a client cannot choose how its numbers are written.
+func (t *featureTable) findRow(category int, value string, isNumber bool) int32 {
+	feature := &t.encoding.Categories[category]
+	row := feature.FindRow(value)
+	if isNumber && int(row) == len(feature.Values) {
+		number, _ := shortenNumber(value)
+		if equal, found := t.byNumber[category][number]; found {
+			return equal
+		}
+	}
+	return row
 }
 
 // sentFeature has the values of a feature in a request: one for all items, or one for each
@@ -41,7 +92,7 @@ func (c *catalogue) readFeatures(q *query, r *Request) error {
 	if len(r.Features) == 0 {
 		return nil
 	}
-	t := c.features
+	t := q.table
 	if t == nil {
 		return badRequest("features has %d values: want none, because the server has no ranker with features", len(r.Features))
 	}
@@ -49,7 +100,11 @@ func (c *catalogue) readFeatures(q *query, r *Request) error {
 	var values []json.RawMessage // reused, since a request may have 100,000 in all
 	for _, name := range slices.Sorted(maps.Keys(r.Features)) {
 		f, isKnown := t.indices[strings.ToLower(name)]
-		if !isKnown {
+		if !isKnown && name != "" && strings.ToLower(name) == t.position {
+			continue
+		} else if len(t.all) == 0 {
+			return badRequest("features has %.100q: want none, because the server has no ranker with features", name)
+		} else if !isKnown {
 			return badRequest("features has %.100q: want some of %.2000s", name, strings.Join(t.listNames(func(int) bool { return true }), ", "))
 		}
 		if q.features[f] != nil {
@@ -73,6 +128,8 @@ func (c *catalogue) readFeatures(q *query, r *Request) error {
 	// a repeated candidate has its first values
 	for place, id := range slices.Backward(r.Candidates) {
 		if item, found := c.findItem(id); found {
+			q.places[item] = place
+		} else if item, found := q.strangers.numbers[id]; found {
 			q.places[item] = place
 		}
 	}
@@ -108,7 +165,7 @@ func (t *featureTable) parseFeature(f int, values []json.RawMessage, isList bool
 			if !ok {
 				return nil, badRequest("features.%s has the value %.100s: want a text, a number, or null for a missing one", name, value)
 			}
-			row = t.encoding.Categories[f-len(t.encoding.Numbers)].FindRow(category)
+			row = t.findRow(f-len(t.encoding.Numbers), category, value[0] != '"')
 			rows[string(value)] = row
 		}
 		sent.rows[i] = row
@@ -235,9 +292,9 @@ func parseCategory(value json.RawMessage) (category string, ok bool) {
 	return text, err == nil
 }
 
-// appendFeatures appends the features of a query's items to a request. Each value comes from the
+// appendFeatures appends the features of a query's items to a page. Each value comes from the
 // query, or else from the catalogue, or else is the usual one. isDefault marks the last kind.
-func (t *featureTable) appendFeatures(r *dataset.Request, q *query) (isDefault []bool) {
+func (t *featureTable) appendFeatures(r *impressions.Page, q *query, items []Recommendation) (isDefault []bool) {
 	e := t.encoding
 	isDefault = make([]bool, len(t.all))
 	usualNumbers, usualRows := make([]float32, len(e.Numbers)), make([]int32, len(e.Categories))
@@ -252,22 +309,30 @@ func (t *featureTable) appendFeatures(r *dataset.Request, q *query) (isDefault [
 		switch {
 		case q.features != nil && q.features[f] != nil:
 			sent = append(sent, f)
-		case feature.InCatalogue:
+		case t.items.Supplies(f, len(e.Numbers)):
 			listed = append(listed, f)
+			if !feature.InImpressions {
+				r.FromCatalogue = append(r.FromCatalogue, f)
+			}
 		default:
 			isDefault[f] = true
 		}
 	}
 	r.Numbers = slices.Grow(r.Numbers, len(r.Item)*len(usualNumbers))
 	r.Categories = slices.Grow(r.Categories, len(r.Item)*len(usualRows))
-	for i, item := range r.Item {
+	for i := range items {
+		item := items[i].index
 		r.Numbers = append(r.Numbers, usualNumbers...)
 		r.Categories = append(r.Categories, usualRows...)
 		numbers, rows := r.Numbers[i*len(usualNumbers):], r.Categories[i*len(usualRows):]
-		t.items.FillIn(item, listed, numbers, rows)
+		if !isStranger(item) {
+			t.items.FillIn(item, listed, numbers, rows)
+		}
 		for _, f := range listed {
 			// In training, a missing value of this feature meant that the page had none.
-			if f < len(numbers) && t.all[f].InImpressions && math.IsNaN(float64(numbers[f])) {
+			if isStranger(item) && t.all[f].InImpressions {
+				isDefault[f] = true
+			} else if f < len(numbers) && t.all[f].InImpressions && math.IsNaN(float64(numbers[f])) {
 				numbers[f] = usualNumbers[f]
 				isDefault[f] = true
 			}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
@@ -52,26 +53,23 @@ func addLastDays(t *testing.T, imported string) string {
 	m := newUntrainedModel(t, d)
 	inputs, err := d.Inputs(t.Context(), m.Job)
 	noError(t, err)
-	zeros := func(rows int) dataset.Vectors {
-		return dataset.Vectors{Rows: rows, Cols: m.Job.Model.Dim, Data: make([]float32, rows*m.Job.Model.Dim)}
-	}
-	added := &dataset.Representation{Name: "former", Users: zeros(d.Meta().Ranking.Requests), Items: zeros(d.Meta().ForRanker().Items)}
-	added.Model, err = model.EncodeCopy(m.Job, m.Params, inputs)
-	noError(t, err)
-	_, err = dataset.AddRepresentation(t.Context(), d, dir, added)
-	noError(t, err)
-	dir = addToFolder(t, dir, importer.AddOptions{}) // which drops the zeros
-
 	dev, err := cpu.Open(cpu.Options{})
 	noError(t, err)
 	defer func() { noError(t, dev.Close()) }()
+	source := impressions.Continue(d)
+	source.OpenEmbedder = model.OpenCopiesOn(func() (device.Device, error) { return dev, nil })
+	source.Added = &impressions.Representation{Name: "former"}
+	source.Added.Model, err = model.EncodeCopy(m.Job, m.Params, inputs)
+	noError(t, err)
+	_, err = impressions.Rewrite(t.Context(), dir, t.TempDir(), source)
+	noError(t, err)
 	rows := pagelog.SelectDays(pageRows, 9, pagelog.Days)
 	return addToFolder(t, dir, importer.AddOptions{
 		Options: importer.Options{
 			Sources:  []string{pagelog.Write(t, "log.csv", pagelog.FormatActions(rows))},
 			Requests: pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(rows)), RankCut: pagelog.Date(8),
 		},
-		OpenEmbedder: model.OpenCopiesOn(func() (device.Device, error) { return dev, nil }),
+		OpenEmbedder: source.OpenEmbedder,
 	})
 }
 
@@ -82,7 +80,7 @@ func servePages(t *testing.T, dir, user string, retrieves bool) *server {
 	return serveData(t, d, func(o *Options) {
 		what := newUntrainedRanker(t, d).Job
 		what.Ranker.User = user
-		m, err := model.NewRanker(what, d.Meta())
+		m, err := model.NewTrainable(what, d.Meta())
 		noError(t, err)
 		o.Ranker, o.RankBy = initialModel(t, m, what), []float64{1}
 		if !retrieves {
@@ -127,42 +125,110 @@ func TestEveryEvaluatedPageGetsItsProbabilities(t *testing.T) {
 		{"later days", addLastDays(t, imported), "former", false},
 	} {
 		s := servePages(t, c.dir, c.user, c.retrieves)
-		shown, err := ranking.Load(t.Context(), s.Data)
-		noError(t, err)
-		scores, err := shown.Score(t.Context(), s.Data, s.Ranker.Job, s.Ranker.Params, s.Device)
-		noError(t, err)
-		refs, err := s.Data.LoadShown(t.Context())
-		noError(t, err)
-		want := map[string]float64{}
-		for _, r := range refs {
-			for i := r.Offset[r.Index]; i < r.Offset[r.Index+1] && r.TimeMS[r.Index] >= shown.Meta.CutMS; i++ {
-				key := fmt.Sprint(s.Data.User(int(r.User[r.Index])).ID, r.TimeMS[r.Index], s.catalogue.itemID(r.Item[i]))
-				want[key] = sigmoid(scores.Logits[len(want)])
+		rows := evaluateRanker(t, s.Data, s.Ranker, s.Device, ranking.Hourly)
+		if compared, _ := comparePages(t, s, rows, nil); compared != len(rows) {
+			t.Errorf("%s: the server has ranked %d of %d impressions", c.name, compared, len(rows))
+		}
+	}
+}
+
+// comparePages sends the evaluated pages of pageRows to a server, each with the actions that its
+// data lacks. It counts the compared impressions, and the unknown items among them.
+func comparePages(t *testing.T, s *server, rows []evaluatedRow, lacking []pagelog.Row) (compared, unknown int) {
+	t.Helper()
+	want := map[string]float64{}
+	for _, row := range rows {
+		want[fmt.Sprint(row.user, row.timeMS, row.item)] = row.labels[0]
+	}
+	web := httptest.NewServer(s.newHandler())
+	defer web.Close()
+	for page := range slices.Chunk(pageRows, pagelog.PageSize) {
+		if want[fmt.Sprint(page[0].User, page[0].TimeMS, page[0].Item)] == 0 {
+			continue
+		}
+		request := Request{User: page[0].User, TimeMS: page[0].TimeMS, Actions: []Action{}}
+		for _, row := range lacking {
+			if row.Click && row.User == request.User && row.TimeMS < request.TimeMS {
+				request.Actions = append(request.Actions, Action{Item: row.Item, TimeMS: row.TimeMS + 20_000})
 			}
 		}
-		compared := 0
-		web := httptest.NewServer(s.newHandler())
-		defer web.Close()
-		for page := range slices.Chunk(pagelog.SelectDays(pageRows, 8, pagelog.Days), pagelog.PageSize) {
-			if page[0].TimeMS >= shown.Meta.UntilMS {
-				continue
-			}
-			request := Request{User: page[0].User, TimeMS: page[0].TimeMS}
-			var prices []json.RawMessage
-			for _, row := range page {
-				request.Candidates = append(request.Candidates, row.Item)
-				prices = append(prices, json.RawMessage(cmp.Or(row.Price, "null")))
-			}
-			request.Features = encodeFeatures(t, map[string]any{"Price": prices, "device": page[0].Device})
-			for _, item := range postRequest(t, web, request).Items {
-				compared++
-				if p := want[fmt.Sprint(page[0].User, page[0].TimeMS, item.Item)]; math.Abs(item.Score-p) > 1e-5 {
-					t.Fatalf("%s: %+v: %s gets %v; the evaluation has %v", c.name, page[0], item.Item, item.Score, p)
-				}
+		var prices []json.RawMessage
+		for _, row := range page {
+			request.Candidates = append(request.Candidates, row.Item)
+			prices = append(prices, json.RawMessage(cmp.Or(row.Price, "null")))
+		}
+		request.Features = encodeFeatures(t, map[string]any{"Price": prices, "device": page[0].Device})
+		answer := postRequest(t, web, request)
+		unknown += len(answer.Unknown)
+		for _, item := range answer.Items {
+			compared++
+			if p := want[fmt.Sprint(page[0].User, page[0].TimeMS, item.Item)]; math.Abs(item.Score-p) > 1e-5 {
+				t.Fatalf("%+v: %s gets %v; the evaluation has %v", page[0], item.Item, item.Score, p)
 			}
 		}
-		if compared != len(want) || compared == 0 {
-			t.Errorf("%s: the server has ranked %d of %d impressions", c.name, compared, len(want))
+	}
+	return compared, unknown
+}
+
+// The server has last night's data set, which has never heard of today's items. The evaluation has
+// today's, and must hide all that the server lacks.
+func TestAServerWithLastNightsDataGivesTheNightlyProbabilities(t *testing.T) {
+	const today = 9
+	addDay := func(dir string, rows []pagelog.Row) string {
+		return addToFolder(t, dir, importer.AddOptions{Options: importer.Options{
+			Sources:  []string{pagelog.Write(t, "log.csv", pagelog.FormatActions(rows))},
+			Requests: pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(rows)), RankCut: pagelog.Date(8),
+		}})
+	}
+	// The shop is open until midnight.
+	closing := pagelog.Row{User: "c1", Item: "i1", Page: "late", Click: true, TimeMS: pagelog.StartMS + today*pagelog.DayMS - 60_000}
+	night := addDay(importPages(t, today), []pagelog.Row{closing})
+	s := servePages(t, night, "pinnersage", false)
+	trained := *s.Ranker
+	trained.Trained = &dataset.RankerInputs{Encoding: s.pool.Load().ranker.Packer.Encoding()}
+
+	lacking := pagelog.SelectDays(pageRows, today, today+1)
+	rows := evaluateRanker(t, openFolder(t, addDay(night, lacking)), &trained, s.Device, ranking.Nightly)
+	rows = slices.DeleteFunc(rows, func(r evaluatedRow) bool { return r.timeMS <= closing.TimeMS })
+	if compared, unknown := comparePages(t, s, rows, lacking); compared != len(lacking) || unknown == 0 {
+		t.Errorf("the server has ranked %d of %d impressions, with %d unknown items", compared, len(lacking), unknown)
+	}
+}
+
+func TestUnknownCandidates(t *testing.T) {
+	dir := addToFolder(t, importPages(t, 9), importer.AddOptions{RetireItems: writeText(t, "recalled")})
+	for _, retrieves := range []bool{true, false} {
+		s := servePages(t, dir, "pinnersage", retrieves)
+		request := Request{
+			User: "c1", Candidates: []string{"cheap", "recalled", "dear", "blocked", "seen", "cheap"}, Blocked: []string{"blocked"},
+			Actions: []Action{{Item: "seen"}}, SkipSeen: true, Explain: true,
+			Features: encodeFeatures(t, map[string]any{"price": []int{1, 1, 40, 1, 1, 40}}),
+		}
+		answer := mustRecommend(t, s, request)
+		if ids := slices.Sorted(slices.Values(answer.itemIDs())); !slices.Equal(ids, []string{"cheap", "dear"}) ||
+			answer.Items[0].Score == answer.Items[1].Score || !slices.Contains(answer.Unknown, "dear") {
+			t.Errorf("with a retriever %t: %+v; want two items with the scores of their prices", retrieves, answer)
+		}
+	}
+}
+
+func TestShortenRandomNumbers(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	draw := func() string {
+		text := make([]byte, 1+random.IntN(5))
+		for i := range text {
+			text[i] = "00015."[random.IntN(6)]
+		}
+		return string(text)
+	}
+	for range 20_000 {
+		a, b := draw(), draw()
+		x, errA := strconv.ParseFloat(a, 64)
+		y, errB := strconv.ParseFloat(b, 64)
+		shortA, isNumber := shortenNumber(a)
+		shortB, _ := shortenNumber(b)
+		if isNumber != (errA == nil) || errA == nil && errB == nil && (shortA == shortB) != (x == y) {
+			t.Fatalf("%s is %q, and %s is %q", a, shortA, b, shortB)
 		}
 	}
 }
@@ -171,7 +237,7 @@ func TestOmittedFeatures(t *testing.T) {
 	s := servePages(t, importPages(t, 9), "pinnersage", true)
 	e := s.Data.Meta().Ranking.Features
 	rank := func(features map[string]any) Response {
-		return mustRecommend(t, s, Request{User: "c1", Candidates: []string{"i3", "unknown", "i44", "i3"}, Features: encodeFeatures(t, features)})
+		return mustRecommend(t, s, Request{User: "c1", Candidates: []string{"i3", "unknown", "i44", "i3"}, Blocked: []string{"unknown"}, Features: encodeFeatures(t, features)})
 	}
 	omitted := rank(nil)
 	usual := map[string]any{"price": e.Numbers[0].Median, "device": "ios", "weight": []int{3, 0, 44, 9}, "brand": []string{"brand1", "", "brand0", "brand0"}}
@@ -181,8 +247,8 @@ func TestOmittedFeatures(t *testing.T) {
 	if !slices.Equal(omitted.DefaultFeatures, []string{"price", "device"}) {
 		t.Errorf("the answer names %q; want the features that the catalogue lacks", omitted.DefaultFeatures)
 	}
-	// No training impression has another brand, or lacks its weight.
-	if got := rank(map[string]any{"price": nil, "device": "tv", "weight": nil, "brand": "new"}).DefaultFeatures; !slices.Equal(got, []string{"weight", "brand"}) {
+	// No training impression has another brand. New items lack their weight.
+	if got := rank(map[string]any{"price": nil, "device": "tv", "weight": nil, "brand": "new"}).DefaultFeatures; !slices.Equal(got, []string{"brand"}) {
 		t.Errorf("the answer names %q; want the features whose values never occurred", got)
 	}
 	asNumber, asText := rank(map[string]any{"device": json.RawMessage("3.0")}), rank(map[string]any{"device": "3"})

@@ -58,7 +58,7 @@ func (s *server) recommend(ctx context.Context, r *Request) (*Response, error) {
 	defer cancel()
 	c := s.readCatalogue()
 	recalled := s.recallActions(ctx, c, r.User)
-	q, err := c.checkRequest(r, recalled)
+	q, err := c.checkRequest(r, recalled, s.pool.Load().findFeatureTable())
 	c.readers.Done()
 	if err != nil {
 		return nil, err

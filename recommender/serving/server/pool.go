@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
@@ -48,7 +49,7 @@ type pool struct {
 	queue     <-chan *task
 	models    models
 	retriever *retriever
-	ranker    *ranker
+	ranker    *sorter
 	workers   []*worker
 	stop      chan struct{}
 	stopping  sync.Once
@@ -64,7 +65,7 @@ type worker struct {
 	batch  dataset.Batch
 	// for the ranker
 	scorer   *model.Scorer
-	requests dataset.RequestBatch
+	requests impressions.Batch
 	embedder model.Towers // of ranker.embedder
 }
 
@@ -91,7 +92,7 @@ func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool
 		}
 	}
 	if !c.retrieves && c.pageItems == nil {
-		c.pageItems = c.listShown(c.counters)
+		c.pageItems = c.listShown()
 	}
 	for lane := range s.Device.Lanes() {
 		if err := p.addWorker(s, lane); err != nil {
@@ -131,7 +132,7 @@ func (p *pool) addWorker(s *server, lane int) (err error) {
 		w.search, err = r.search.NewSearcher()
 	}
 	if r := p.ranker; r != nil && err == nil {
-		w.scorer, err = r.network.NewScorer(s.Device, r.Params, r.items)
+		w.scorer, err = r.Network.NewScorer(s.Device, r.Params, r.Ranker.Items)
 		if err == nil && s.Host != nil {
 			err = w.scorer.PlaceInput(s.Host, r.Params, s.Placement)
 		}
@@ -154,6 +155,14 @@ func (m *Model) checkParameters(name string) error {
 		}
 	}
 	return nil
+}
+
+// findFeatureTable returns nil without a ranker.
+func (p *pool) findFeatureTable() *featureTable {
+	if p.ranker == nil {
+		return nil
+	}
+	return p.ranker.features
 }
 
 // stopWorkers returns when the workers have finished their current tasks.
@@ -229,12 +238,12 @@ func (w *worker) collectTasks(tasks []*task) []*task {
 	return slices.DeleteFunc(tasks, func(t *task) bool { return t.ctx.Err() != nil || !w.adoptTask(t) })
 }
 
-// adoptTask checks the request of a task again if the server has changed its data since. It tells
-// whether the task still needs an answer.
+// adoptTask checks the request of a task again if the server has changed its data or its ranker
+// since. It tells whether the task still needs an answer.
 func (w *worker) adoptTask(t *task) bool {
 	var err error
-	if t.checked != w.catalogue {
-		t.query, err = w.checkRequest(t.request, t.recalled)
+	if t.checked != w.catalogue || t.query.table != w.findFeatureTable() {
+		t.query, err = w.checkRequest(t.request, t.recalled, w.findFeatureTable())
 	}
 	if err != nil {
 		t.done <- result{err: err}
@@ -264,7 +273,7 @@ func (w *worker) answerTogether(tasks []*task) (err error) {
 	}
 	for k, t := range tasks {
 		if i := slices.IndexFunc(found[k], func(r Recommendation) bool { return isNotFinite(r.Score) }); i >= 0 {
-			id, score := w.itemID(found[k][i].index), found[k][i].Score
+			id, score := w.nameItem(t.query, found[k][i].index), found[k][i].Score
 			t.done <- result{err: fmt.Errorf("item %s has the score %g; want finite numbers", id, score)}
 			continue
 		}

@@ -61,8 +61,8 @@ func (w *worker) describeFound(q *query, items []Recommendation) *Response {
 	}
 	for k := range r.Items {
 		item := &r.Items[k]
-		item.Item = w.itemID(item.index)
-		if q.explain {
+		item.Item = w.nameItem(q, item.index)
+		if q.explain && !isStranger(item.index) {
 			item.Text, item.Because = w.itemText(item.index), w.findNearest(q, item.index)
 			item.Had = countItem(q.past.Item, item.index)
 		}

@@ -9,10 +9,13 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/ranker"
+	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // newUntrainedRanker returns a ranker, which already depends on all features.
@@ -23,7 +26,8 @@ func newUntrainedRanker(t *testing.T, d *dataset.Dataset) *Model {
 	w := spec.What
 	w.Task, w.Model = recspec.TaskRank, recspec.Model{}
 	w.Ranker = recspec.Ranker{User: "pinnersage", Past: 10, Match: true, Tower: recspec.TowerTransformer, Width: 8, Heads: 2, Layers: 1, Cross: 1, Hidden: 8}
-	m, err := model.NewRanker(w, d.Meta())
+	w.DataDigest = d.Meta().Digest
+	m, err := model.NewTrainable(w, d.Meta())
 	noError(t, err)
 	return initialModel(t, m, w)
 }
@@ -34,52 +38,60 @@ func newRankingServer(t *testing.T) *server {
 	return newTestServer(t, func(o *Options) { o.Ranker, o.RankBy = newUntrainedRanker(t, o.Data), []float64{1, 0} })
 }
 
-// TestRankerScores sends the impressions of the evaluation to the server. The probabilities are
-// those of the evaluation, except for the order in which products add numbers, which depends on the
-// number of impressions that are scored together. For an impression alone, they are equal to the
-// bit.
-func TestRankerScores(t *testing.T) {
-	s := newRankingServer(t)
-	shown, err := ranking.Load(t.Context(), s.Data)
+// evaluatedRow is an impression of the evaluation, with the probability of each label.
+type evaluatedRow struct {
+	user, item, surface string
+	timeMS              int64
+	labels              []float64
+}
+
+// evaluateRanker scores the impressions of a data set as the command evaluate does.
+func evaluateRanker(t *testing.T, d *dataset.Dataset, m *Model, dev device.Device, data ranking.Arrival) (rows []evaluatedRow) {
+	t.Helper()
+	log, err := impressions.Open(t.Context(), d)
 	noError(t, err)
-	evaluated, err := shown.Score(t.Context(), s.Data, s.Ranker.Job, s.Ranker.Params, s.Device)
+	defer func() { noError(t, log.Close()) }()
+	shown, err := ranking.Load(t.Context(), log, ranking.Selection{})
 	noError(t, err)
-	requests, err := s.Data.LoadRequests(t.Context(), 0, s.Data.Meta().Users)
+	r, err := shown.OpenRanker(t.Context(), ranker.Trained{What: m.Job, Inputs: m.Trained})
 	noError(t, err)
-	stage := s.pool.Load().ranker
-	alone, err := stage.network.NewScorer(s.Device, s.Ranker.Params, stage.items)
+	scores, err := shown.Score(t.Context(), r, m.Params, dev, data)
 	noError(t, err)
-	defer func() { noError(t, alone.Close()) }()
-	var b dataset.RequestBatch
-	logits, compared, n, dim := evaluated.Logits, 0, len(shown.Meta.Counters), s.Data.Meta().VectorDim
-	for _, r := range requests {
-		now, user := r.TimeMS[r.Index], s.Data.User(int(r.User[r.Index]))
-		if now < shown.Meta.CutMS {
-			continue
-		}
-		s.catalogue.asOfMS = now - 1
-		for i := int(r.Offset[r.Index]); i < int(r.Offset[r.Index+1]); i++ {
-			b.Reset()
-			b.Add(0, &dataset.Request{
-				TimeMS: now, Item: r.Item[i : i+1], Surface: r.Surface[i : i+1], Labels: r.Labels[i : i+1],
-				Counters: r.Counters[i*n : (i+1)*n], UserVectors: r.UserVectors[r.Index*dim : (r.Index+1)*dim],
-			}, &user, s.Ranker.Job.Ranker.Past, 0)
-			same, err := alone.Scores(t.Context(), &b)
-			noError(t, err)
-			id := s.catalogue.itemID(r.Item[i])
-			answer := mustRecommend(t, s, Request{User: user.ID, Candidates: []string{id}, Surface: shown.Meta.Surfaces[r.Surface[i]]})
-			for l, label := range shown.Meta.Labels {
-				got := answer.Items[0].Labels[label]
-				if got != sigmoid(same[l]) || math.Abs(got-sigmoid(logits[l])) > 1e-6 {
-					t.Errorf("request %d, item %s: %s has probability %v, want %v, and nearly %v", r.Number(), id, label, got, sigmoid(same[l]), sigmoid(logits[l]))
+	logits := scores.Logits
+	for _, users := range log.SampleUsers(math.MaxInt, true) {
+		g, err := log.LoadRequests(t.Context(), users, shown.Meta.CutMS, shown.Meta.UntilMS)
+		noError(t, err)
+		for _, request := range g.Requests {
+			for i, item := range request.AppendItems(nil) {
+				row := evaluatedRow{user: log.Data().User(int(request.User)).ID, surface: request.Surface(i), timeMS: request.TimeMS()}
+				row.item, _, _ = log.Data().Item(int(item))
+				for range shown.Meta.Labels {
+					row.labels, logits = append(row.labels, sigmoid(logits[0])), logits[1:]
 				}
+				rows = append(rows, row)
 			}
-			logits = logits[len(same):]
-			compared++
 		}
 	}
-	if len(logits) != 0 || compared < 100 {
-		t.Errorf("%d impressions compared, %d logits left", compared, len(logits))
+	return rows
+}
+
+// TestRankerScores sends the impressions of the evaluation to a server whose data ends just before
+// each. The probabilities are those of the evaluation, except for the order in which products add
+// numbers, which depends on the number of impressions that are scored together.
+func TestRankerScores(t *testing.T) {
+	s := newRankingServer(t)
+	rows := evaluateRanker(t, s.Data, s.Ranker, s.Device, ranking.Hourly)
+	for _, row := range rows {
+		s.catalogue.asOfMS = row.timeMS - 1
+		answer := mustRecommend(t, s, Request{User: row.user, Candidates: []string{row.item}, Surface: row.surface})
+		for l, label := range s.Data.Meta().Ranking.Labels {
+			if got := answer.Items[0].Labels[label]; math.Abs(got-row.labels[l]) > 1e-6 {
+				t.Errorf("%+v: %s has the probability %v", row, label, got)
+			}
+		}
+	}
+	if len(rows) < 100 {
+		t.Errorf("only %d impressions are compared", len(rows))
 	}
 }
 
@@ -89,13 +101,16 @@ func TestRankerReadsNewActions(t *testing.T) {
 	s := newRankingServer(t)
 	past, _ := s.catalogue.findUser("user000002")
 	actions, n := listActions(s.catalogue, &past), len(past.Item)
+	// Counters do not see the hour of the request, nor user vectors its day.
+	hourMS := past.TimeMS[n-1] / 3_600_000 * 3_600_000
+	request := Request{User: "user000002", Surface: "home", TimeMS: past.TimeMS[n-1] + 1, Candidates: []string{"item00001", "item00002"}}
 	s.catalogue.asOfMS = past.TimeMS[n-1]
-	want := mustRecommend(t, s, Request{User: "user000002", Surface: "home"})
-	// Counters and user vectors do not see the day of the request.
-	s.catalogue.asOfMS = past.TimeMS[n-1]/dayMS*dayMS - 1
+	want := mustRecommend(t, s, request)
+	s.catalogue.asOfMS = hourMS - 1
 	before, _ := s.catalogue.findUser("user000002")
-	got := mustRecommend(t, s, Request{User: "user000002", Surface: "home", Actions: actions[len(before.Item):]})
-	without := mustRecommend(t, s, Request{User: "user000002", Surface: "home"})
+	without := mustRecommend(t, s, request)
+	request.Actions = actions[len(before.Item):]
+	got := mustRecommend(t, s, request)
 	if len(before.Item) == n || !slices.EqualFunc(got.Items, want.Items, func(a, b Recommendation) bool { return a.Item == b.Item && a.Score == b.Score }) {
 		t.Errorf("%d new actions: %+v\nwant %+v", n-len(before.Item), got.Items, want.Items)
 	}
@@ -140,7 +155,7 @@ func TestRankerTogether(t *testing.T) {
 	var want []Response
 	for _, r := range []Request{{User: "user000001", Surface: "home"}, {User: "user000002", Surface: "search", Candidates: []string{}}, {User: "user000003", Surface: "search", Count: 30}} {
 		want = append(want, mustRecommend(t, s, r))
-		q, err := s.catalogue.checkRequest(&r, recall{})
+		q, err := s.catalogue.checkRequest(&r, recall{}, s.pool.Load().findFeatureTable())
 		noError(t, err)
 		tasks = append(tasks, &task{query: q, done: make(chan result, 1)})
 	}
@@ -167,11 +182,11 @@ func TestRankerAlone(t *testing.T) {
 	want, got := mustRecommend(t, both, r), mustRecommend(t, alone, r)
 	if !slices.EqualFunc(got.Items, want.Items, func(a, b Recommendation) bool {
 		return a.Item == b.Item && math.Abs(a.Score-b.Score) < 1e-6 && a.Had == b.Had
-	}) || len(got.Items) != 8 {
+	}) || len(got.Items) != 9 {
 		t.Errorf("%+v\nwant %+v", got.Items, want.Items)
 	}
 	for _, i := range got.Items {
-		if shown[i.FoundAt] != i.Item {
+		if append(shown[:9:9], "unknown")[i.FoundAt] != i.Item {
 			t.Errorf("item %s was candidate %d, want %s", i.Item, i.FoundAt, shown[i.FoundAt])
 		}
 	}

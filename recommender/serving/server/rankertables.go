@@ -12,7 +12,7 @@ import (
 // numbered after the data set's. A server with a ranker therefore checks each request against the
 // ranker's tables, and then hides the additional items from the retriever.
 
-// useRankerTables adds the users, the items and the features that only a ranker knows.
+// useRankerTables adds the users and the items that only a ranker knows.
 func (c *catalogue) useRankerTables(ctx context.Context) error {
 	rankers := c.data.ForRanker()
 	if rankers == c.data {
@@ -43,12 +43,7 @@ func (c *catalogue) useRankerTables(ctx context.Context) error {
 			c.retiredOutside.Add(int32(i))
 		}
 	}
-	if meta.Ranking.Features == nil {
-		return nil
-	}
-	items, err := rankers.ReadItemFeatures(ctx)
-	c.features = newFeatureTable(meta.Ranking.Features, items)
-	return err
+	return nil
 }
 
 func (c *catalogue) isRetired(item int32) bool {
@@ -58,7 +53,7 @@ func (c *catalogue) isRetired(item int32) bool {
 // hideFromRetriever removes the items that only the ranker knows from all that the retriever reads
 // of a query. Those that the query allows skip the retriever.
 func (c *catalogue) hideFromRetriever(q *query) {
-	if c.users == c.data || !c.retrieves {
+	if !c.retrieves || !c.ranks {
 		return
 	}
 	for _, found := range q.listCandidates() {
@@ -85,7 +80,9 @@ func (c *catalogue) dropAdditional(h dataset.Sequence) dataset.Sequence {
 	return pickActions(h, known)
 }
 
-func (c *catalogue) isAdditional(item int32) bool { return int(item) >= c.meta.Items }
+func (c *catalogue) isAdditional(item int32) bool {
+	return int(item) >= c.meta.Items || isStranger(item)
+}
 
 // pickActions returns some actions of a user, in the given order.
 func pickActions(s dataset.Sequence, order []int) dataset.Sequence {

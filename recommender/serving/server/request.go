@@ -62,7 +62,8 @@ type Response struct {
 	Items []Recommendation `json:"items"`
 	// number of the user's actions, from the data set, the recent ones and the request
 	Actions int `json:"actions"`
-	// Unknown lists the items of the request that the data set does not have. They are ignored.
+	// Unknown lists the items of the request that the data set does not have. A ranker scores
+	// those among the candidates as new items, and all others are ignored.
 	Unknown []string `json:"unknown_items,omitempty"`
 	// Data is the name of the data set, whose actions count up to AsOfMS, in unix milliseconds. A
 	// client sends the later ones.
@@ -149,14 +150,16 @@ type query struct {
 	timeMS      int64            // of the ranking
 	past        dataset.Sequence // history by its clock, with the items that only it knows
 	unretrieved []Recommendation // allowed items that only the ranker knows
-	features    []*sentFeature   // by Encoding.ListFeatures; nil for one that the request omits
-	places      map[int32]int    // of each item among the request's candidates
-	defaults    []string         // see Response.DefaultFeatures
+	strangers   strangers
+	table       *featureTable  // by which the features were read
+	features    []*sentFeature // by featureTable.all; nil for one that the request omits
+	places      map[int32]int  // of each item among the request's candidates
+	defaults    []string       // see Response.DefaultFeatures
 }
 
-// checkRequest checks a request and looks up its user and items.
-func (c *catalogue) checkRequest(r *Request, recalled recall) (*query, error) {
-	q := &query{user: -1, count: cmp.Or(r.Count, len(r.Candidates), defaultCount)}
+// checkRequest checks a request and looks up its user and items. features is nil without a ranker.
+func (c *catalogue) checkRequest(r *Request, recalled recall, features *featureTable) (*query, error) {
+	q := &query{user: -1, table: features, count: cmp.Or(r.Count, len(r.Candidates), defaultCount)}
 	q.explain, q.candidates = r.Explain, r.Candidates != nil
 	if err := c.checkLists(r); err != nil {
 		return nil, err
@@ -173,32 +176,38 @@ func (c *catalogue) checkRequest(r *Request, recalled recall) (*query, error) {
 	if err := c.findSurface(q, r.Surface); err != nil {
 		return nil, err
 	}
-	if r.Allowed != nil || r.Candidates != nil {
+	if r.Candidates != nil && c.ranks {
+		q.allowed = c.findCandidates(q, r.Candidates)
+	} else if r.Allowed != nil || r.Candidates != nil {
 		q.allowed = c.findItems(q, slices.Concat(r.Allowed, r.Candidates))
 	}
 	if err := c.keepInterests(q, r.Interests); err != nil {
 		return nil, err
 	}
 	q.blocked, _ = c.findBlocked()
-	q.allowed = slices.DeleteFunc(q.allowed, func(item int32) bool { return q.blocked.Has(item) || c.isRetired(item) })
+	q.allowed = slices.DeleteFunc(q.allowed, func(item int32) bool {
+		return !isStranger(item) && (q.blocked.Has(item) || c.isRetired(item))
+	})
 	q.hidden = c.findItems(q, r.Blocked)
 	if q.newOnly = r.SkipSeen; q.newOnly {
 		q.hidden = append(q.hidden, q.history.Item...)
 	}
-	if err := c.skipActions(q, r.SkipActions); err != nil {
+	skipped, err := c.skipActions(q, r.SkipActions)
+	if err != nil {
 		return nil, err
 	}
+	c.dropUnwantedStrangers(q, r.Blocked, skipped)
 	c.hideFromRetriever(q)
 	return q, c.readFeatures(q, r)
 }
 
-// skipActions hides the items on which the history has an action of some types.
-func (c *catalogue) skipActions(q *query, types []string) error {
-	var skipped bitset.Set
+// skipActions hides the items on which the history has an action of some types, and returns
+// these types.
+func (c *catalogue) skipActions(q *query, types []string) (skipped bitset.Set, err error) {
 	for _, name := range types {
 		action := slices.Index(c.meta.Types, spelling.FindType(name, c.meta.Types, c.meta.Positive))
 		if action < 0 {
-			return badRequest("skip_actions has %q: expected action types of the data set: %s", name, strings.Join(c.meta.Types, ", "))
+			return nil, badRequest("skip_actions has %q: expected action types of the data set: %s", name, strings.Join(c.meta.Types, ", "))
 		}
 		skipped.Add(int32(action))
 	}
@@ -207,7 +216,7 @@ func (c *catalogue) skipActions(q *query, types []string) error {
 			q.hidden = append(q.hidden, q.history.Item[i])
 		}
 	}
-	return nil
+	return skipped, nil
 }
 
 // checkLists checks the lists of items that may be recommended.
@@ -244,6 +253,9 @@ func (c *catalogue) keepInterests(q *query, interests []string) error {
 	}
 	if !all {
 		q.allowed = slices.DeleteFunc(q.allowed, func(i int32) bool {
+			if isStranger(i) {
+				return !wanted[""]
+			}
 			_, _, interest := c.data.Item(int(i))
 			return !wanted[interest]
 		})
@@ -319,7 +331,7 @@ func (c *catalogue) readHistory(q *query, r *Request, recalled recall) error {
 		if isKnown {
 			sent = append(sent, checked)
 		} else {
-			q.unknown = append(q.unknown, a.Item)
+			q.addUnknownAction(a.Item, checked.action)
 		}
 	}
 	added := dropRepeats(&stored, append(c.listRecalled(q, recalled.actions, sent), sent...))

@@ -282,7 +282,7 @@ func TestNewerModelWaitsForOlderAnswers(t *testing.T) {
 		s.NextModel = func(context.Context) (*Model, error) { return &next, nil }
 		enqueue := func(done chan result) {
 			request := Request{User: "user000001"}
-			q, err := s.catalogue.checkRequest(&request, recall{})
+			q, err := s.catalogue.checkRequest(&request, recall{}, s.pool.Load().findFeatureTable())
 			noError(t, err)
 			s.queue <- &task{ctx: t.Context(), request: &request, query: q, checked: s.catalogue, done: done}
 			synctest.Wait()
