@@ -14,7 +14,7 @@
 //	item_recent.safetensors       optional, tensor "vectors", items x 3; see Vectors.Recent
 //	growth/                       optional, what later days need; see Growth, Listing and Erased
 //	leave_one_out/sequences/      optional, the users with their targets; see OpenWithTargets
-//	requests/days/DATE/           optional, a day's impressions, counts and user vectors; see Archive
+//	requests/days/DATE/           optional, the impressions of a day; see Archive
 //	requests/NAME.safetensors     optional, item vectors that belong to the user vectors NAME
 //	requests/NAME.model           optional, the model that computes these vectors
 //	requests/tables/              optional, the users and items of a ranker; see RankerTables

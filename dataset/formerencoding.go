@@ -41,7 +41,8 @@ func (r *Ranking) findFormerEncoding(trained *RankerInputs) (*Encoding, error) {
 	switch {
 	case trained != nil && trained.Coverage != nil:
 		e.Coverage = trained.Coverage
-	case r.Tables == nil || (trained != nil || r.Archive != nil) && e.Features == nil: // the ranker has trained on version 2
+	// the ranker has trained on version 2
+	case r.Tables == nil || (trained != nil || r.Archive != nil) && e.Features == nil:
 		e.Coverage = coverConstants(&e)
 	}
 	return &e, nil

@@ -251,6 +251,18 @@ func (w *Writer) Late(log *Log) error {
 	return nil
 }
 
+// WriteLate is Writer.Late for a folder that another program has written. It returns m with the
+// description of the files.
+func WriteLate(dir string, m Meta, log *Log) (Meta, error) {
+	if err := os.RemoveAll(filepath.Join(dir, filepath.FromSlash(lateDir))); err != nil {
+		return m, err
+	}
+	m.Growth = nil
+	w := &Writer{dir: dir, meta: m}
+	err := w.Late(log)
+	return w.meta, err
+}
+
 func (w *Writer) writeLog(log *Log) error {
 	v := Vectors{Rows: len(log.Items)}
 	for _, x := range log.Items {

@@ -45,8 +45,8 @@ type RankerTables struct {
 	Outside OutsideRequests `json:"outside"`
 }
 
-// OutsideRequests counts the impressions outside a ranker's window. In version 4 it also lists their
-// files, which have neither counters nor user vectors.
+// OutsideRequests counts the impressions outside a ranker's window. In version 4 it also lists
+// their files, which have neither counters nor user vectors.
 type OutsideRequests struct {
 	Impressions int64         `json:"impressions"`
 	Surfaces    []string      `json:"surfaces_vocabulary,omitempty"`

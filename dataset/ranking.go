@@ -36,7 +36,8 @@ type Ranking struct {
 	Files []RequestFile `json:"files"` // before version 5
 
 	// Data sets have the next fields since version 4. The item vectors of their import were
-	// computed from actions before StartMS. Features and Coverage describe the training impressions.
+	// computed from actions before StartMS. Features and Coverage describe the training
+	// impressions.
 	StartMS  int64            `json:"start_ms,omitzero"`
 	Features *FeatureEncoding `json:"features,omitempty"`
 	Coverage *Coverage        `json:"coverage,omitempty"` // nil if no request trains

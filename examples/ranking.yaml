@@ -26,7 +26,7 @@ what:
     past: 100 # last actions before the request
     match: true # counts of past actions that resemble the candidate
     tower: mean # network over the past actions; or transformer, transact, none
-    mask_hours: 24 # training hides the actions of a random time of up to a day before the request
+    mask_hours: 0 # if actions reach your server late, 24 hides those of up to a day before each request in training
     # width: 32, heads: 2, layers: 2 of the tower; cross: 2 cross layers; hidden: 128 behind them; dropout: 0.1
 
 how: # changes no bit of the result

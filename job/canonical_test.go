@@ -69,7 +69,7 @@ func TestDigestIsPinned(t *testing.T) {
 func TestDigestCoversEveryFieldOfWhatButThePlace(t *testing.T) {
 	s := parse(t, minimal)
 	base := s.What.Digest()
-	outside := []string{"what.data", "what.start.from", "what.model.preset"}
+	outside := []string{"what.data", "what.start.from", "what.model.preset", "what.data_version", "what.ranker.encoding"}
 	for _, field := range strings.Fields("file uses_epochs numerics data_sample stream_version gradient_version corrections waive module directory project include environment extras groups files archive packages") {
 		outside = append(outside, "what.program."+field)
 	}

@@ -25,6 +25,7 @@ func (j Opening) pinEncoding(ctx context.Context, w *job.What, r *dataset.Rankin
 	if w.Task != recspec.TaskRank || r == nil {
 		return nil
 	}
+	w.Ranker.Encoding = "" // it is no part of the digest, so a job file must not choose it
 	source, name, err := j.findSource(ctx, w)
 	if err != nil || source == nil || source.Job.What.Task != recspec.TaskRank {
 		return err
@@ -41,7 +42,7 @@ func (j Opening) pinEncoding(ctx context.Context, w *job.What, r *dataset.Rankin
 	if was != nil {
 		trained = was.Ranker
 	}
-	if w.Ranker.Encoding = ""; r.Archive == nil && (trained == nil || trained.Encoding == nil) {
+	if r.Archive == nil && (trained == nil || trained.Encoding == nil) {
 		return nil // both have the encoding of their import, which CheckInputs compares
 	}
 	e, err := r.FindEncoding(trained)

@@ -124,6 +124,7 @@ var effects = slices.Concat(
 
 		// A worker compares what the submission has found.
 		{job: sequencesJob, set: "what.data_digest=" + strings.Repeat("a", 64), isLate: true, shows: fails("the job was submitted with")},
+		{job: rankerJob, set: "what.ranker.encoding=other", isLate: true, shows: fails("what.ranker.encoding")},
 		{job: lineJob, set: "what.program.examples=23", isLate: true, shows: fails("23")},
 		{job: lineJob, set: "what.program.numerics=other", isLate: true, shows: fails("other")},
 		{job: lineJob, set: "what.program.data_sample=22:0123456789ab", isLate: true, shows: fails("differ")},
@@ -158,6 +159,7 @@ var filledFields = []struct {
 	with    jobFile
 	without jobFile
 }{
+	{"what.data_version", rankerJob, lineJob},
 	{"what.program.joint", towersJob, lineJob},
 	{"what.program.host", lineJob.with("what.isa=avx2"), lineJob},
 	{"what.program.uses_epochs", towersJob, lineJob},

@@ -228,7 +228,7 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 	db.adding, db.timeFormat = true, cmp.Or(o.TimeFormat, a.options.FoundFormat)
 	hasRows, err := a.readActions(ctx, db, g)
 	if err != nil {
-		if a.old.Growth == nil {
+		if a.old.Growth == nil || a.old.Growth.Options == nil {
 			err = fmt.Errorf("%w; the data set does not store the options of its import, so give them again", err)
 		}
 		return err

@@ -17,21 +17,39 @@ import (
 
 // Complete completes a folder that another program, such as a Spark job, has written: the
 // sequences, the items, and a dataset.json with the fields that dataset.Seal needs. If the folder
-// has no item vectors, Complete computes the same vectors as Import. The folder must be on a local
-// file system.
+// has no item vectors, Complete computes the same vectors as Import. If it has the folder
+// DraftImpressions, the data set gets these. The folder must be on a local file system.
 func Complete(ctx context.Context, dir string) (dataset.Meta, error) {
-	meta, err := readDraft(dir)
+	meta, shown, err := prepareDraft(ctx, dir)
 	if err != nil {
 		return meta, fmt.Errorf("complete data set: %w", err)
+	}
+	if meta, err = dataset.Seal(ctx, dir, meta); err != nil || shown == nil {
+		return meta, err
+	}
+	if meta, err = shown.write(ctx, dir, &meta); err != nil {
+		return meta, fmt.Errorf("complete data set: %s: %w", DraftImpressions, err)
+	}
+	return meta, nil
+}
+
+// prepareDraft writes the files that dataset.Seal needs. shown is nil without impressions.
+func prepareDraft(ctx context.Context, dir string) (meta dataset.Meta, shown *draftImpressions, err error) {
+	if meta, err = readDraft(dir); err != nil {
+		return meta, nil, err
+	}
+	if shown, err = openDraftImpressions(ctx, dir, &meta); err != nil {
+		return meta, nil, fmt.Errorf("%s: %w", DraftImpressions, err)
 	}
 	_, err = os.Stat(filepath.Join(dir, dataset.VectorsName))
-	if errors.Is(err, fs.ErrNotExist) {
-		meta, err = computeVectors(ctx, dir, meta)
+	// The items outside the catalogue need the words, which an earlier call has not kept.
+	if errors.Is(err, fs.ErrNotExist) || shown != nil && standin.Made(&meta) {
+		var words *standin.Words
+		if words, err = computeVectors(ctx, dir, &meta); shown != nil {
+			shown.words = words
+		}
 	}
-	if err != nil {
-		return meta, fmt.Errorf("complete data set: %w", err)
-	}
-	return dataset.Seal(ctx, dir, meta)
+	return meta, shown, err
 }
 
 // readDraft reads the fields of dataset.json that cannot be counted.
@@ -48,23 +66,23 @@ func readDraft(dir string) (meta dataset.Meta, err error) {
 }
 
 // computeVectors computes item vectors from the sequences and the texts, and writes them.
-func computeVectors(ctx context.Context, dir string, meta dataset.Meta) (dataset.Meta, error) {
+func computeVectors(ctx context.Context, dir string, meta *dataset.Meta) (*standin.Words, error) {
 	texts, err := dataset.ReadDraftTexts(ctx, dir)
 	if err != nil {
-		return meta, err
+		return nil, err
 	}
-	history := standin.NewHistory(len(texts), &meta)
+	history := standin.NewHistory(len(texts), meta)
 	history.Text = texts
 	meta.Items = len(texts)
-	if err := dataset.ReadDraftUsers(ctx, dir, meta, history.Add); err != nil {
-		return meta, err
+	if err := dataset.ReadDraftUsers(ctx, dir, *meta, history.Add); err != nil {
+		return nil, err
 	}
 	v, origin, err := history.Vectors(ctx)
 	if err != nil {
-		return meta, fmt.Errorf("compute stand-in vectors: %w", err)
+		return nil, fmt.Errorf("compute stand-in vectors: %w", err)
 	}
 	meta.Vectors = origin
 	// An incomplete file must not stay: the next call would take it for the user's own vectors.
 	path := filepath.Join(dir, dataset.VectorsName)
-	return meta, atomicfile.Write(path, 0o666, false, func(w io.Writer) error { return dataset.WriteVectors(w, v) })
+	return history.Words, atomicfile.Write(path, 0o666, false, func(w io.Writer) error { return dataset.WriteVectors(w, v) })
 }

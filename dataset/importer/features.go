@@ -27,8 +27,8 @@ type feature struct {
 	isFixed  bool // an earlier day has decided isListed
 	// afterMS is set for a column that an earlier day has added, see dataset.ArchiveColumn.
 	afterMS int64
-	// isOptional says that no option has asked for the column. It may be absent, and a value that is
-	// no number is missing.
+	// isOptional says that no option has asked for the column. It may be absent, and a value that
+	// is no number is missing.
 	isOptional bool
 	// hasPoints says that the table at hand writes the numbers with a decimal point, whatever the
 	// option csv says of the log.

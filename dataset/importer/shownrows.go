@@ -207,10 +207,18 @@ type page struct {
 }
 
 func (u *userRows) addRow(row []driver.Value, surfaces []int32, features *featureFile) (err error) {
-	timeMS := row[1].(int64)
-	key := pageKey{timeMS: timeMS}
-	if id, isNamed := row[5].(string); isNamed {
-		key = pageKey{id: id}
+	request, _ := row[5].(string)
+	chunk, _ := row[6].(string)
+	u.addImpression(impressions.Impression{TimeMS: row[1].(int64), Item: row[2].(int32), Surface: surfaces[row[3].(int32)], Labels: row[4].(int32)}, request, chunk)
+	u.numbers, u.categories, err = features.appendRow(u.numbers, u.categories, row[7].(int64))
+	return err
+}
+
+// addImpression adds a row, whose features the caller appends. Its request and chunk may be empty.
+func (u *userRows) addImpression(x impressions.Impression, request, chunk string) {
+	timeMS, key := x.TimeMS, pageKey{id: request}
+	if request == "" {
+		key.timeMS = timeMS
 	}
 	p := u.pages[key]
 	if p == nil {
@@ -222,13 +230,11 @@ func (u *userRows) addRow(row []driver.Value, surfaces []int32, features *featur
 	}
 	p.firstMS = min(p.firstMS, timeMS)
 	p.lastMS = max(p.lastMS, timeMS)
-	if name, isNamed := row[6].(string); isNamed {
-		p.chunk = min(impressions.HashName(name), cmp.Or(p.chunk, math.MaxInt64))
+	if chunk != "" {
+		p.chunk = min(impressions.HashName(chunk), cmp.Or(p.chunk, math.MaxInt64))
 	}
 	u.pageOf = append(u.pageOf, p)
-	u.shown = append(u.shown, impressions.Impression{TimeMS: timeMS, Item: row[2].(int32), Surface: surfaces[row[3].(int32)], Labels: row[4].(int32)})
-	u.numbers, u.categories, err = features.appendRow(u.numbers, u.categories, row[7].(int64))
-	return err
+	u.shown = append(u.shown, x)
 }
 
 // splitLongPages takes the rows outside the window out of each request that lasts longer than a

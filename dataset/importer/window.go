@@ -38,9 +38,7 @@ func (db *database) planImport(ctx context.Context, o *Options, m *dataset.Meta)
 	if err := db.queryRow(ctx, query, &lastMS, &hasOnlyDates); err != nil {
 		return nil, err
 	}
-	r.StartMS = max(m.CutMS, lastMS+1)
-	if hasOnlyDates {
-		r.StartMS = max(m.CutMS, lastMS+dayMS)
+	if r.StartMS = chooseWindowStart(m.CutMS, lastMS, hasOnlyDates); hasOnlyDates {
 		db.decide(o, "dates", "the log has no times of day, so a ranker sees an action from the next day on")
 	}
 	if err := w.readTables(ctx, nil); err != nil {
@@ -52,6 +50,14 @@ func (db *database) planImport(ctx context.Context, o *Options, m *dataset.Meta)
 	}
 	db.options.rememberRequests(o, &w.table)
 	return w, w.checkImport(ctx)
+}
+
+// chooseWindowStart returns the start of an import's window, given the last action up to the cut.
+func chooseWindowStart(cutMS, lastMS int64, hasOnlyDates bool) int64 {
+	if hasOnlyDates {
+		return max(cutMS, lastMS+dayMS)
+	}
+	return max(cutMS, lastMS+1)
 }
 
 // chooseWindow reads the options for the end of the training and of the evaluation. The window has

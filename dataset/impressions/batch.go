@@ -17,8 +17,8 @@ type Batch struct {
 	Surface  []int32
 	Labels   []int32
 	Counters []float32 // impressions x counters
-	// The shop's own features, see dataset.FeatureEncoding: numbers as they are, and the row of each
-	// category among the rows of its feature.
+	// The shop's own features, see dataset.FeatureEncoding: numbers as they are, and the row of
+	// each category among the rows of its feature.
 	Numbers    []float32 // impressions x numbers
 	Categories []int32   // impressions x categories
 	Position   []int32   // the row in the dataset.PositionEncoding; empty without one

@@ -59,7 +59,8 @@ type facts struct {
 	positives, recent, shown int32
 	fadedPositives           faded
 	fadedShown               faded
-	beforeDay                []int32 // impressions before the day of that hour, and those with each label
+	// impressions before the day of that hour, and those with each label
+	beforeDay []int32
 }
 
 func firstRecentHour(hour int32) int32 { return firstHourOfDay(hour) - recentDays*dayHours }
@@ -140,7 +141,8 @@ func (c counterLayout) eachCounter(o owner, f *facts, use func(i int, x float64)
 		shown, positives := float64(f.fadedShown[k]), logOfCount(float64(f.fadedPositives[k]))
 		use(at, logOfCount(shown))
 		use(at+1, positives)
-		use(at+2, positives-logOfCount(float64(shown*c.rates[0]))) // against the actions of an average owner
+		// against the actions of an average owner
+		use(at+2, positives-logOfCount(float64(shown*c.rates[0])))
 		at += fadingOfHalf
 	}
 }

@@ -185,8 +185,8 @@ func (r *Reader) bindPart(ctx context.Context, p *part) (b *binding, err error) 
 // Showing says how a stored request is shown to a ranker.
 type Showing struct {
 	View
-	// AsOf is the request itself, or an earlier one of its user. The items are ranked as if they had
-	// come with that one: with its past and its user vector.
+	// AsOf is the request itself, or an earlier one of its user. The items are ranked as if they
+	// had come with that one: with its past and its user vector.
 	AsOf Example
 	// AtMedianPosition gives all items one position, as a server does.
 	AtMedianPosition bool

@@ -153,7 +153,8 @@ func (f *encodingFit) addSummary(s *summary) {
 	}
 }
 
-// fitRanking gives a ranking the encoding of its training impressions, as far as these determine it.
+// fitRanking gives a ranking the encoding of its training impressions, as far as these determine
+// it.
 func (f *encodingFit) fitRanking(r *dataset.Ranking) {
 	a, all := r.Archive, f.total.Counts[0]
 	r.TrainRequests = f.total.Requests
@@ -171,7 +172,8 @@ func (f *encodingFit) fitRanking(r *dataset.Ranking) {
 		for _, day := range f.numbers[c] {
 			present += day.Count
 		}
-		if present < all || !column.InImpressions { // a new item lacks the features of the catalogue
+		// a new item lacks the features of the catalogue
+		if present < all || !column.InImpressions {
 			missing.Add(int32(len(e.Numbers)))
 		}
 		e.Numbers = append(e.Numbers, dataset.NumberFeature{Feature: column.Feature})

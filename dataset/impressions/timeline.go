@@ -155,8 +155,8 @@ func (f faded) after(hours int32) (later faded) {
 // timelines has the counts of some owners up to each hour.
 type timelines struct {
 	first int32 // the first owner
-	// An owner has a row for each hour with counts, ascending: the hour, the bits of the faded first
-	// count at the end of that hour, and the sum of each count up to then.
+	// An owner has a row for each hour with counts, ascending: the hour, the bits of the faded
+	// first count at the end of that hour, and the sum of each count up to then.
 	rows   [][]int32
 	stride int
 	// Before this hour, a day keeps only its last row, so only the start of a day may be asked for.

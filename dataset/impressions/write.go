@@ -98,8 +98,8 @@ func Continue(old *dataset.Dataset) *Source {
 // Outcome says what has become of the impressions.
 type Outcome struct {
 	Ranking *dataset.Ranking
-	// New impressions come from EachUser. Some of them are in their request already: Relabelled ones
-	// have added a label to it, and Repeated ones have not. Expired ones are before KeepMS.
+	// New impressions come from EachUser. Some of them are in their request already: Relabelled
+	// ones have added a label to it, and Repeated ones have not. Expired ones are before KeepMS.
 	New, Relabelled, Repeated, NewExpired int64
 	Expired, Erased                       int64 // impressions of the old data set
 	// These add up to all impressions of the new data set.

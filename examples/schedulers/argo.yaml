@@ -7,8 +7,9 @@
 # new vectors when they are complete.
 #
 # For a ranker, import with --requests, write each day's impressions to /logs/_shown/DATE.csv, and add
-# ranker.yaml to the job files. Each night then retrains it, and writes its URL to
-# /logs/.current-ranker, which "serve --ranker" can follow.
+# ranker.yaml to the job files. Each night then trains a ranker without the last day, and compares it
+# with the published one on that day. Unless it is clearly worse, the job trains again on all days, and
+# writes that ranker's URL to /logs/.current-ranker, which "serve --ranker" can follow.
 #
 # The week's Monday (Truncate by 168 hours) is the key of the job and the name of its store. So a retry
 # continues from the newest checkpoint, and the other nights find the job done. A workflow that is
@@ -47,7 +48,7 @@ spec:
               day={{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
               week=/logs/.week-{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}
               shown=()
-              [[ ! -d /logs/_shown ]] || shown=(--daily-requests /logs/_shown)
+              [[ ! -d /logs/_shown ]] || shown=(--daily-requests /logs/_shown --rank-cut end)
               base=
               until [[ $base && $base == "$(</logs/.current-data)" ]]; do # again after a recall
                 base=$(</logs/.current-data)
@@ -114,6 +115,16 @@ spec:
               [[ -f /jobs/ranker.yaml ]] || exit 0
               day={{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
               [[ -s /logs/.ranker-$day ]] || cp /logs/.current-data "/logs/.ranker-$day" # a retry keeps its data
+              if [[ -s /logs/.current-ranker && $(</logs/.current-ranker) != */$day ]]; then
+                ringleader data add "$(<"/logs/.ranker-$day")" --rank-cut last-day --out "s3://data/shop/$day-trial"
+                ringleader job submit /jobs/ranker.yaml "--key=ranker-$day-trial" "--set=how.store=s3://runs/shop-ranker/$day-trial" \
+                  "--set=what.data=s3://data/shop/$day-trial" --retry --wait --cancel-on-exit
+                ringleader evaluate "s3://runs/shop-ranker/$day-trial" --against "$(</logs/.current-ranker)" \
+                  --data "s3://data/shop/$day-trial" --require not-worse || case $? in
+                  1 | 3) echo "the published ranker stays" && exit 0 ;; # clearly worse, or no new impression
+                  *) exit 1 ;;
+                esac
+              fi
               ringleader job submit /jobs/ranker.yaml "--key=ranker-$day" "--set=how.store=s3://runs/shop-ranker/$day" \
                 "--set=what.data=$(<"/logs/.ranker-$day")" --retry --wait --cancel-on-exit
               echo "s3://runs/shop-ranker/$day" >/logs/.next

@@ -23,6 +23,9 @@
 #   rankers/DAY            a ranker for each night
 #   current-ranker         a link to the published one, for ringleader serve --ranker
 #
+# Each night first trains a ranker without the last day, and compares it with the published one on that
+# day. Unless it is clearly worse, the job trains again on all days, and that ranker is published.
+#
 # Each night extends the data set that current-data names, so whatever you retire or erase there stays
 # gone. That data set records which logs it has. ADD_FLAGS has further flags of "data add", such as
 # "--keep-days 365 --items /srv/shop/items.csv".
@@ -37,7 +40,7 @@ week_ago=$(date -ud "$day 7 days ago" +%F)
 if [[ $previous > $week_ago ]]; then model=$previous; else model=$day; fi
 run=$SHOP/runs/$model
 read -ra add_flags <<<"${ADD_FLAGS:-}"
-[[ -z ${RANKER:-} ]] || add_flags+=(--daily-requests "$SHOP/shown")
+[[ -z ${RANKER:-} ]] || add_flags+=(--daily-requests "$SHOP/shown" --rank-cut end)
 
 # A scheduler runs each step in a new process, so the steps leave notes for each other.
 read_note() { [[ ! -f $SHOP/nights/$1 ]] || cat "$SHOP/nights/$1"; }
@@ -77,8 +80,26 @@ submit() {
 
 train() { [[ $model == "$previous" ]] || submit "$job" "$run" "nightly-$day" "$day.trained"; }
 
+# judge_ranker notes whether tonight's ranker has passed. Exit code 1 of evaluate says that it is clearly
+# worse, and 3 that it cannot be compared, as after a day without impressions.
+judge_ranker() {
+  local trial=$SHOP/trials/$day
+  if [[ ! -f $trial/data/dataset.json ]]; then
+    add && ringleader data add "$SHOP/$data" --rank-cut last-day --out "$trial/data" || return
+  fi
+  write_note "$day.trial-data" "trials/$day/data" && submit "$RANKER" "$trial/ranker" "trial-$day" "$day.trial-data" || return
+  ringleader evaluate "$trial/ranker" --against "$SHOP/current-ranker" --data "$trial/data" --require not-worse
+  case $? in
+    0) write_note "$day.verdict" passed ;;
+    1 | 3) echo "the published ranker stays" >&2 && write_note "$day.verdict" failed ;;
+    *) return 1 ;;
+  esac && rm -r "$trial"
+}
+
 rank() {
   [[ -n ${RANKER:-} ]] || return 0
+  if [[ -e $SHOP/current-ranker && -z $(read_note "$day.verdict") ]]; then judge_ranker || return; fi
+  [[ $(read_note "$day.verdict") != failed ]] || return 0
   submit "$RANKER" "$SHOP/rankers/$day" "ranker-$day" "$day.ranker-data" && write_note "$day.ranker" "rankers/$day"
 }
 

@@ -32,7 +32,8 @@ const (
 	Sketch    Purpose = 10 // random projections of the stand-in item vectors
 	Mask      Purpose = 11 // hidden time before a ranking request; parts: step, request
 	Program   Purpose = 12 // generators of a Python program; parts: step, shard
-	Staleness Purpose = 13 // age of a ranking request's counters, and its hidden items; parts: step, request
+	// age of a ranking request's counters, and its hidden items; parts: step, request
+	Staleness Purpose = 13
 )
 
 // Mix is the finaliser of SplitMix64, a bijection of 64-bit words in which every input bit affects

@@ -22,7 +22,7 @@ var (
 	filledFields = []string{
 		"what.data_digest", "what.start.state", "what.program.examples", "what.program.shuffle",
 		"what.program.files", "what.program.packages", "what.program.archive", "what.program.numerics", dataSample,
-		"what.program.corrections",
+		"what.program.corrections", "what.data_version", "what.ranker.encoding",
 	}
 	// derivedFields of a program hash its first parameters or its first gradient. So they differ
 	// with most other fields, also if the data and the machines are the same.

@@ -36,7 +36,8 @@ type Ranker struct {
 	Hidden    int     `yaml:"hidden" json:"hidden"`   // width of the first layer behind them
 	Dropout   float64 `yaml:"dropout" json:"dropout"` // [0, 1)
 	// Encoding is the packed dataset.Encoding of the ranker that this job forks or starts from.
-	// Submitting the job fills it in. It follows from that checkpoint, and is no part of the digest.
+	// Submitting the job fills it in. It follows from that checkpoint, and is no part of the
+	// digest.
 	Encoding string `yaml:"encoding" json:"encoding,omitempty"`
 }
 

@@ -1,12 +1,17 @@
 package e2e
 
 import (
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -39,7 +44,8 @@ func newRankingShop(t *testing.T, rows []pagelog.Row, importedDays int) *shop {
 }
 
 // TestNightlyRanker runs the examples for cron and for Argo with impressions. Both miss a night,
-// and repeat one. Each night's ranker trains on all impressions so far, and a server can use it.
+// and repeat one. Each night's ranker trains on all impressions so far, unless its trial fails, and
+// a server can use it.
 func TestNightlyRanker(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -60,23 +66,39 @@ func TestNightlyRanker(t *testing.T) {
 		"s3://runs/shop", s.path("argo"), "s3://data/shop", s.path("argo-data"), "--key=ranker", "--key=argo")
 	noError(t, os.WriteFile(s.path("logs", ".current-data"), []byte(s.data(importedDays-1)), 0o644))
 
-	for _, day := range []int{8, 10, 10, 11} {
+	runNight := func(day int) {
 		run("../../examples/schedulers/nightly.sh", s.job, shopDay(day))
 		run(argoCommand(t, "add", day, argoPaths)...)
 		run(argoCommand(t, "rank", day, argoPaths)...)
-
-		r := openData(t, s.path("current-data")).Meta().Ranking
-		if got, want := r.Impressions+r.Tables.Outside.Impressions, len(pagelog.SelectDays(rows, 0, day+1)); got != int64(want) {
-			t.Errorf("day %d: the data set has %d impressions, want %d", day, got, want)
-		}
+	}
+	isPublished := func(day int) bool {
 		want := digestOf(t, s.path("rankers", shopDay(day)))
 		argoRanker := strings.TrimSpace(readFile(t, s.path("logs", ".current-ranker")))
-		if digestOf(t, s.path("current-ranker")) != want || digestOf(t, argoRanker) != want {
+		return digestOf(t, s.path("current-ranker")) == want && digestOf(t, argoRanker) == want
+	}
+	// The first ranker has hardly trained, so the next one is clearly better.
+	job := readFile(t, s.path("ranker.yaml"))
+	setEpochs := func(epochs string) {
+		noError(t, os.WriteFile(s.path("ranker.yaml"), []byte(regexp.MustCompile(`epochs: \S+`).ReplaceAllString(job, epochs)), 0o644))
+	}
+	setEpochs("steps: 1")
+	for _, day := range []int{8, 10, 10} {
+		runNight(day)
+		setEpochs("epochs: 4")
+		var stored int64
+		for _, day := range openData(t, s.path("current-data")).Meta().Ranking.Archive.Days {
+			stored += day.Impressions
+		}
+		if got, want := stored, len(pagelog.SelectDays(rows, 0, day+1)); got != int64(want) {
+			t.Errorf("day %d: the data set has %d impressions, want %d", day, got, want)
+		}
+		if !isPublished(day) {
 			t.Errorf("day %d: cron and Argo have not both published the night's ranker", day)
 		}
 	}
-	if digestOf(t, s.path("rankers", shopDay(10))) == digestOf(t, s.path("rankers", shopDay(11))) {
-		t.Error("the last day has not changed the ranker")
+	setEpochs("steps: 1")
+	if runNight(11); !isPublished(10) {
+		t.Error("a clearly worse ranker has replaced the published one")
 	}
 	url := startServer(t, s.path("current"), "--ranker", s.path("current-ranker"), "--data", s.path("current-data"),
 		"--towers-only", "--drain", "0s", "--deadline", "1m")
@@ -86,7 +108,7 @@ func TestNightlyRanker(t *testing.T) {
 	}
 }
 
-// TestRankerRefusesAndWarns: a ranker refuses an import whose features have another encoding. An
+// TestRankerRefusesAndWarns: a ranker refuses an import that lacks one of its features. An
 // embedding model that has trained on the ranker's days causes warnings.
 func TestRankerRefusesAndWarns(t *testing.T) {
 	slowtest.Mark(t)
@@ -109,9 +131,42 @@ func TestRankerRefusesAndWarns(t *testing.T) {
 
 	ranker, _ = runLocal(t, s.path("ranker.yaml"), "--set", "what.data="+later, "--set", "what.ranker.user=pinnersage")
 	first := pagelog.SelectDays(rows, 0, 8)
-	inCents := strings.ReplaceAll(pagelog.FormatImpressions(first), ".5,", "50,")
-	mustRun(t, "data", "import", pagelog.Write(t, "log.csv", pagelog.FormatActions(first)), "--out", s.path("cents"),
+	mustRun(t, "data", "import", pagelog.Write(t, "log.csv", pagelog.FormatActions(first)), "--out", s.path("priceless"),
 		"--cut", pagelog.Date(5), "--eval-days", "2", "--min-item-users", "1", "--labels", "click", "--rank-cut", "end",
-		"--requests", pagelog.Write(t, "shown.csv", inCents), "--numbers", "price", "--categories", "device")
-	expectFailure(t, 3, "other quantiles or categories", "serve", "--ranker", ranker, "--data", s.path("cents"), "--listen", "127.0.0.1:0")
+		"--requests", pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(first)), "--categories", "device")
+	expectFailure(t, 3, `it lacks the feature "price"`, "serve", "--ranker", ranker, "--data", s.path("priceless"), "--listen", "127.0.0.1:0")
+}
+
+// A ranker that starts from another keeps its encoding, through a resume too, and a new one fits
+// its own. The number of workers and a kill change no bit.
+func TestRankersOwnTheirEncoding(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	rows := pagelog.Draw(1, 60)
+	s := newRankingShop(t, rows, 8)
+	dearer := strings.ReplaceAll(pagelog.FormatImpressions(pagelog.SelectDays(rows, 8, 12)), ".5,", "50,")
+	mustRun(t, "data", "add", s.data(7), "--requests", pagelog.Write(t, "shown.csv", dearer), "--out", s.path("later"))
+	readEdges := func(run string) []float32 {
+		c, err := open.Stores{}.LoadCheckpointWithJob(t.Context(), run, io.Discard)
+		noError(t, err)
+		inputs, err := dataset.ParseInputs(c.Manifest.Inputs)
+		noError(t, err)
+		return inputs.Ranker.Encoding.Features.Numbers[0].Edges
+	}
+	job, onLater := s.path("ranker.yaml"), "--set=what.data="+s.path("later")
+	first, _ := runLocal(t, job)
+	fresh, _ := runLocal(t, job, onLater, "--workers", "1")
+	killed, _ := runLocal(t, job, onLater, "--workers", "3", "--fault", "kill:worker:1@3")
+	half, _ := runLocal(t, job, onLater, "--start-from", first, "--set=how.stop_at=2")
+	resumed, _ := runLocal(t, job, onLater, "--resume", half)
+	started, _ := runLocal(t, job, onLater, "--start-from", first)
+	begun, _ := runLocal(t, job, "--set=how.stop_at=2")
+	forked, _ := runLocal(t, job, onLater, "--resume", begun, "--fork", "--set=how.stop_at=4")
+	mustRun(t, "local", "--resume", forked, "--dir", forked)
+	if digestOf(t, fresh) != digestOf(t, killed) || digestOf(t, resumed) != digestOf(t, started) {
+		t.Error("the workers, a kill or a resume have changed the weights")
+	}
+	if want := readEdges(first); slices.Equal(readEdges(fresh), want) || !slices.Equal(readEdges(resumed), want) || !slices.Equal(readEdges(forked), want) {
+		t.Errorf("the edges of the price were %v; a new ranker has %v, a start %v, and a fork %v", want, readEdges(fresh), readEdges(resumed), readEdges(forked))
+	}
 }

@@ -61,7 +61,8 @@ func dataComplete() *cobra.Command {
 Use this command for logs that one machine cannot import. FOLDER must contain
 sequences/part-*.parquet, items.parquet, and a dataset.json with the fields that the
 command cannot compute. See docs/guides/recommender/data.md and
-examples/spark/import.py.
+examples/spark/import.py. If FOLDER has the folder impressions, the data set gets
+these for a ranker; see docs/reference/impressions.md.
 
 The command counts users and actions, computes the item vectors if FOLDER has none,
 and completes dataset.json. "data import" gives the same digest for the same log.`,

@@ -93,7 +93,8 @@ func Int64Field(name string, value func(row int) int64) Field {
 func TextField(name string, value func(row int) string) Field {
 	return Field{name, parquet.Encoded(parquet.String(), &parquet.RLEDictionary), func(row int) parquet.Value {
 		text := value(row)
-		return parquet.ByteArrayValue(unsafe.Slice(unsafe.StringData(text), len(text))) // the writer only reads it
+		// the writer only reads it
+		return parquet.ByteArrayValue(unsafe.Slice(unsafe.StringData(text), len(text)))
 	}}
 }
 

@@ -11,7 +11,8 @@ import (
 // Metric names the figure by which two models are compared.
 type Metric string
 
-// Rankers are compared by their log loss, summed over the labels, and retrieval models by Recall@10.
+// Rankers are compared by their log loss, summed over the labels, and retrieval models by
+// Recall@10.
 const (
 	LogLoss Metric = "log_loss"
 	Recall  Metric = "recall_at_10"

@@ -57,9 +57,10 @@ type Impressions struct {
 
 	log      *impressions.Log
 	groups   []impressions.Group
-	requests []impressions.Request   // of all groups
-	firsts   []int                   // the first request of each one's chunk; nil if each is its own
-	counts   *impressions.ItemCounts // nil until they are needed
+	requests []impressions.Request // of all groups
+	// the first request of each one's chunk; nil if each is its own
+	firsts []int
+	counts *impressions.ItemCounts // nil until they are needed
 }
 
 // Selection narrows the requests that Load returns. The zero value selects all.
@@ -135,8 +136,8 @@ func (p *Impressions) countItems(ctx context.Context) (_ *impressions.ItemCounts
 type Scores struct {
 	Name   string
 	Logits []float32 // impressions x labels
-	// ChunkLogits are the scores as of the first request of each chunk, and LoggedLogits those at the
-	// logged positions. nil: the same as Logits.
+	// ChunkLogits are the scores as of the first request of each chunk, and LoggedLogits those at
+	// the logged positions. nil: the same as Logits.
 	ChunkLogits, LoggedLogits []float32
 }
 

@@ -66,7 +66,8 @@ func shortenNumber(text string) (number string, ok bool) {
 }
 
 // findRow returns the row of a category's value. A JSON number also finds a value that the log has
-// written with other zeros, such as 0.50, because a client cannot choose how its numbers are written.
+// written with other zeros, such as 0.50, because a client cannot choose how its numbers are
+// written.
 func (t *featureTable) findRow(category int, value string, isNumber bool) int32 {
 	feature := &t.encoding.Categories[category]
 	row := feature.FindRow(value)
