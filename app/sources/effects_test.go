@@ -181,7 +181,7 @@ func TestEffects(t *testing.T) {
 	}
 	for _, f := range filledFields {
 		t.Run(f.field, func(t *testing.T) {
-			key := fmt.Sprintf("%q:", strings.TrimPrefix(f.field, "what.program."))
+			key := fmt.Sprintf("%q:", f.field[strings.LastIndex(f.field, ".")+1:])
 			if with, without := b.submitted(t, f.with), b.submitted(t, f.without); !strings.Contains(with, key) || strings.Contains(without, key) {
 				t.Errorf("want %s only in the first job:\n%s\n%s", key, with, without)
 			}
