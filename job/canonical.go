@@ -90,7 +90,7 @@ func (w What) Decisive() What {
 		w.Program.Host = p.Host
 	}
 	if p.Processes > 0 { // a waiver then decides which hooks are called
-		w.Program.Waive = p.Waive
+		w.Program.Waive = p.TrainerWaivers()
 	}
 	return w
 }

@@ -28,6 +28,12 @@ const (
 	Own = V014
 )
 
+// Features, with the first release that has them.
+const (
+	// Objections: the peer knows the waivers of package objection.
+	Objections = V014
+)
+
 // logVersions has the newest version of the log that each release reads. A coordinator ignores the
 // entries of later versions, so its state would differ from the leader's for ever.
 var logVersions = map[Level]int32{V013: 12, V014: 13}

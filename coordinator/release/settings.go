@@ -36,6 +36,11 @@ func RecordNeed(d *logpb.Demand, s *job.Spec) {
 		d.MinLevel = int32(row.since)
 		d.MinLevelSetting = text
 	}
+	// Earlier releases read the field, but would count these names in the job's digest.
+	if names := s.What.Program.ObjectionWaivers(); len(names) > 0 && Level(d.MinLevel) < Objections {
+		d.MinLevel = int32(Objections)
+		d.MinLevelSetting = fmt.Sprintf("what.program.waive: %.100s", names[0])
+	}
 }
 
 // ReadNeed returns the need that RecordNeed has written.

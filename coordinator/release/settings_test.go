@@ -129,6 +129,8 @@ func TestNeeds(t *testing.T) {
 	settings = []setting{{"what.reduction", "exact24", Own}, {"what.program.host", "", Own + 1}}
 	for assignments, expected := range map[string]Need{
 		"what.reduction=exact16":                            {},
+		"what.program.waive=[precision]":                    {},
+		"what.program.waive=[precision,file:a]":             {Objections, "what.program.waive: file:a"},
 		"what.reduction=exact24":                            {Own, "what.reduction: exact24"},
 		"what.program.host=portable what.reduction=exact24": {Own + 1, "what.program.host: portable"},
 	} {

@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 const (
@@ -59,6 +61,8 @@ func Of(ctx context.Context, err error) int {
 		return Interrupted
 	case errors.As(err, &coded):
 		return coded.code
+	case objection.List(err) != nil:
+		return Input
 	case ctx.Err() != nil:
 		return Interrupted
 	}

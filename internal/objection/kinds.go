@@ -1,0 +1,54 @@
+package objection
+
+import (
+	"slices"
+	"strings"
+)
+
+// Kind is a sort of objection, as the reference lists it. It is either the objection's name, such
+// as "mean-loss", or a prefix and a placeholder for the subject, such as "file:NAME".
+//
+// Jobs also waive the hooks and arguments of a trainer, under their names in Python. Each Kind has
+// a hyphen or a colon, so it is never one of those.
+type Kind string
+
+// Objections to a run.
+const (
+	// File: a file has other content than the one that the run was trained with.
+	File Kind = "file:NAME"
+)
+
+// kinds has every Kind, including those that only Python raises. Never remove one: a stored job
+// that waives it would get another digest.
+var kinds = []Kind{
+	File,
+}
+
+// Name returns the name of the objection to a subject. A Kind without a placeholder ignores it.
+func (k Kind) Name(subject string) string {
+	if prefix, _, hasSubject := strings.Cut(string(k), ":"); hasSubject {
+		return prefix + ":" + subject
+	}
+	return string(k)
+}
+
+// Object returns the objection of a Kind without a placeholder.
+func (k Kind) Object(reason, remedy string) Objection { return k.ObjectTo("", reason, remedy) }
+
+// ObjectTo returns the objection to a subject, such as a file.
+func (k Kind) ObjectTo(subject, reason, remedy string) Objection {
+	return Objection{Name: k.Name(subject), Reason: reason, Remedy: remedy}
+}
+
+// Covers tells whether a name is that of an objection of this kind.
+func (k Kind) Covers(name string) bool {
+	_, subject, hasSubject := strings.Cut(name, ":")
+	return name == k.Name(subject) && (subject != "" || !hasSubject)
+}
+
+// IsKnown tells whether a name is that of an objection of any Kind.
+func IsKnown(name string) bool { return isCovered(name, kinds) }
+
+func isCovered(name string, by []Kind) bool {
+	return slices.ContainsFunc(by, func(k Kind) bool { return k.Covers(name) })
+}

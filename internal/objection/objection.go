@@ -1,0 +1,52 @@
+// Package objection stops a command whose result would not be what the user asked for.
+//
+// Exit code 0 promises a right result. Code that has measured a fault, and cannot correct it,
+// therefore makes an Objection instead of printing a warning. It collects all that it can find
+// before the work begins, and passes them to Waivers.Check, which returns one Error for those that
+// the user has not waived. A waiver names exactly one objection, so it cannot hide a later fault of
+// another kind, or in another file.
+//
+// Never object on a guess: refusing a correct job is a fault too.
+//
+// To add an objection, add its Kind to kinds.go, and a row to docs/reference/objections.md.
+package objection
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Objection is one reason why a result would be wrong. Its JSON is part of the HTTP and Python
+// APIs.
+type Objection struct {
+	Name   string `json:"name"`   // what a waiver names, such as file:settings.json
+	Reason string `json:"reason"` // what is wrong, with the values that were measured
+	Remedy string `json:"remedy"` // how to get the right result
+}
+
+// Error has the objections that have stopped a command or a job.
+type Error struct {
+	Objections []Objection
+	// Waiver is what the user has to write to go on despite all of them. It includes the waivers
+	// that were given.
+	Waiver string
+}
+
+// Error implements error.
+func (e *Error) Error() string {
+	var text strings.Builder
+	for _, o := range e.Objections {
+		fmt.Fprintf(&text, "objection %s: %s; %s. ", o.Name, o.Reason, o.Remedy)
+	}
+	fmt.Fprintf(&text, "To go on anyway: %s", e.Waiver)
+	return text.String()
+}
+
+// List returns the objections that have caused an error, or nil.
+func List(err error) []Objection {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Objections
+	}
+	return nil
+}
