@@ -115,8 +115,8 @@ func (s *Submitter) findPresent(ctx context.Context, from *source) string {
 	return path.Base(c.URL)
 }
 
-// noteUnfinished says so if a source is a job that has not succeeded. The worker that opens the new
-// job notes that too, but it may not be free before the submission returns.
+// noteUnfinished says so if the source of a fork is a job that has not succeeded. The worker that
+// opens the fork notes that too, but it may not be free before the submission returns.
 func (s *Submitter) noteUnfinished(ctx context.Context, url string) {
 	from := s.sourceOf(url)
 	step, isChosen := checkpoints.StepOfDir(from.checkpoint)

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/place"
@@ -19,8 +21,8 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// A job may name a run as its source, and that run may still train. The leader chooses one
-// checkpoint when the job arrives, and the same one for all jobs of a sweep and for a repetition.
+// A job may name a run as its source, and a run that it resumes may still train. The leader chooses
+// one checkpoint when the job arrives, and the same for all jobs of a sweep and for a repetition.
 // If the leader knows no job that writes to the run, the first worker that opens one of these jobs
 // chooses for all.
 
@@ -151,8 +153,34 @@ func (n *submission) chooseSources() (sources []*logpb.Source, _ error) {
 		if s.Checkpoint != "" {
 			sources = append(sources, s)
 		}
+		if named == n.spec.What.Start.From && n.ResumeUrl == "" {
+			if err := checkResult(n.view, s); err != nil {
+				return nil, err
+			}
+		}
 	}
 	return sources, nil
+}
+
+// checkResult refuses to start from the name of a run if the checkpoint that was chosen for it is
+// that of a job which has not succeeded. The worker that opens the new job sees only the
+// checkpoint, which a user may always name.
+func checkResult(v state.View, s *logpb.Source) (refusal error) {
+	if s.Checkpoint == "" || runname.Parse(s.Run).Kind != runname.Newest {
+		return nil
+	}
+	isChosen := func(c *logpb.Checkpoint) bool { return c.GetDirectory() == path.Base(s.Checkpoint) }
+	for j := range v.JobsAt(place.Of(s.Checkpoint).Parent(), false) {
+		if !isChosen(state.NewestCheckpoint(j)) && !slices.ContainsFunc(j.Checkpoints, isChosen) {
+			continue
+		}
+		if j.State == logpb.JobState_JOB_STATE_SUCCEEDED {
+			return nil
+		}
+		name := strings.ToLower(strings.TrimPrefix(j.State.String(), "JOB_STATE_"))
+		refusal = fmt.Errorf("%w: what.start.from: %w", state.ErrState, runname.RefuseJob(j.Id, name))
+	}
+	return refusal
 }
 
 // readSource returns what the request and earlier jobs say about a run or a checkpoint that a job

@@ -13,12 +13,26 @@ const RunValue = "RUN"
 // AboutRuns explains RunValue in the help of each command that takes one.
 const AboutRuns = `A RUN is the id or key of a job, the directory of "ringleader local", or a store:
 a path, file:///PATH or s3://BUCKET/PREFIX. RUN/step-00000300-1234abcd names one of its
-checkpoints, and RUN/step-best the best one; the default is the newest. A renamed copy of
-a checkpoint, or a link to one, is a RUN too. If this machine cannot read the store of
-your job, the coordinators read it for you.`
+checkpoints, RUN/step-best the best one, and RUN/step-last the newest. To export, serve or
+start from a RUN without these, it must have succeeded. A renamed copy of a checkpoint, or
+a link to one, is a RUN too. If this machine cannot read the store of your job, the
+coordinators read it for you.`
 
 // FollowsRuns is the annotation of a command that switches to the newer checkpoints of a run.
 const FollowsRuns = "follows runs"
+
+// TakesUnfinished is the annotation of a command that only measures a model, so that the name of a
+// job that has not succeeded may stand for its newest checkpoint.
+const TakesUnfinished = "takes unfinished runs"
+
+// Annotate gives a command an annotation, and returns the command.
+func Annotate(cmd *cobra.Command, annotation string) *cobra.Command {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[annotation] = "yes"
+	return cmd
+}
 
 // ListRunFlags returns the flags of a command that name a run.
 func ListRunFlags(cmd *cobra.Command) (flags []*pflag.Flag) {

@@ -39,17 +39,19 @@ func (g *Gateway) openStore(ctx context.Context, s *session, id string) (checkpo
 	return store, err
 }
 
-// getWeights answers with the model of a job's newest checkpoint, or of the one at a step, as one
-// safetensors file.
+// getWeights answers with the result of a job, or with the model of another of its checkpoints, as
+// one safetensors file.
 func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session) error {
 	ctx, q := r.Context(), r.URL.Query()
 	if ignored := findIgnored(r.Pattern, r.URL.RawQuery); len(ignored) > 0 {
 		return ignored[0] // who downloads a file sees no warning, and would get another step
 	}
-	wantsBest := q.Get("step") == "best"
+	wantsBest, wantsLast := q.Get("step") == "best", q.Get("step") == "last"
 	step, err := readNumber(q, "step", -1, 0, math.MaxInt)
-	if err != nil && !wantsBest {
-		return refuseValue("step", q.Get("step"), fmt.Sprintf("0 to %d, or best", math.MaxInt))
+	if wantsBest || wantsLast {
+		step = -1
+	} else if err != nil {
+		return refuseValue("step", q.Get("step"), fmt.Sprintf("0 to %d, best or last", math.MaxInt))
 	}
 	j, err := s.Get(ctx, r.PathValue("id"))
 	if err != nil {
@@ -66,6 +68,10 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 	}
 	if err != nil {
 		return err
+	}
+	if q.Get("step") == "" && j.State != rpcpb.JobState_JOB_STATE_SUCCEEDED {
+		return refuse(http.StatusConflict, "%v: the state of job %s is %s; to get its newest checkpoint anyway, add ?step=last",
+			runname.ErrNoResult, j.Id, api.StateName(j.State))
 	}
 	model, err := checkpoints.OpenModelFile(ctx, store, dir)
 	if errors.Is(err, checkpoints.ErrNotExist) && checkpoints.IsDamage(err) {

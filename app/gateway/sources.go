@@ -76,6 +76,8 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 	dir, err := parsed.LookUp(j)
 	if err != nil && parsed.Kind == runname.ByScore {
 		return "", refuseValue(field, name, "a job with a best checkpoint: "+err.Error())
+	} else if err != nil && parsed.Kind == runname.ByRecency {
+		return "", refuseValue(field, name, "a job with a checkpoint")
 	} else if err != nil {
 		return "", refuseValue(field, name, "a step of which the job has a checkpoint")
 	}

@@ -28,6 +28,10 @@ func toResume(name, ownStore string, warn io.Writer) runstore.Request {
 	return runstore.Request{Name: name, Purpose: runstore.ToResume, OwnStore: ownStore, Warn: warn}
 }
 
+func toUse(name string, warn io.Writer) runstore.Request {
+	return runstore.Request{Name: name, Purpose: runstore.ToUse, Warn: warn}
+}
+
 // OpenRun opens the store of a run, or of a single checkpoint. runURL is the directory of a local
 // run, the URL of a run's store, or the URL of a checkpoint. A folder with a manifest is a
 // checkpoint whatever it is called, and so is a link to one. dir is the checkpoint's directory in

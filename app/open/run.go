@@ -73,7 +73,23 @@ func (c *Checkpoint) keepJobText(ctx context.Context, store checkpoints.Store) e
 
 // LoadCheckpointWithJob also reads the job that the checkpoint stores.
 func (s Stores) LoadCheckpointWithJob(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
-	c, err := s.LoadCheckpoint(ctx, runURL, warn)
+	return s.loadWithJob(ctx, runstore.Request{Name: runURL, Warn: warn})
+}
+
+// LoadResult is LoadCheckpoint for a caller that hands the model on. The name of a run then stands
+// only for the checkpoint with which the run has succeeded. Without one, the error wraps
+// runname.ErrNoResult.
+func (s Stores) LoadResult(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
+	return s.readCheckpoint(ctx, toUse(runURL, warn), true)
+}
+
+// LoadResultWithJob also reads the job that the result stores.
+func (s Stores) LoadResultWithJob(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
+	return s.loadWithJob(ctx, toUse(runURL, warn))
+}
+
+func (s Stores) loadWithJob(ctx context.Context, q runstore.Request) (*Checkpoint, error) {
+	c, err := s.readCheckpoint(ctx, q, true)
 	if err != nil {
 		return nil, err
 	}

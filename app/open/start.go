@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -47,15 +48,16 @@ func (j Opening) chooseStart(ctx context.Context, w *job.What, m training.Traina
 	return notes, nil
 }
 
+// isGone tells whether a source no longer has a model to start from.
 func isGone(err error) bool {
-	return errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, os.ErrNotExist)
+	return errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, os.ErrNotExist) || errors.Is(err, runname.ErrNoResult)
 }
 
 // pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
 // data, and stores its place and state digest in the job. It returns notes for the user.
 func (j Opening) pinStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
 	var skipped strings.Builder
-	c, err := j.Opener.Stores.readCheckpoint(ctx, runstore.Request{Name: runstore.FollowLink(w.Start.From), Warn: &skipped}, true)
+	c, err := j.Opener.Stores.readCheckpoint(ctx, toUse(runstore.FollowLink(w.Start.From), &skipped), true)
 	if err != nil {
 		return nil, err
 	}

@@ -138,9 +138,9 @@ func Embed(ctx context.Context, opener open.Opener, o EmbedOptions, warn io.Writ
 	return report, nil
 }
 
-// loadEmbeddingModel loads the checkpoint of --checkpoint. It refuses a ranking model.
+// loadEmbeddingModel loads the result that --checkpoint names. It refuses a ranking model.
 func loadEmbeddingModel(ctx context.Context, opener open.Opener, checkpointURL string, warn io.Writer) (*open.Checkpoint, error) {
-	c, err := opener.Stores.LoadCheckpointWithJob(ctx, checkpointURL, warn)
+	c, err := opener.Stores.LoadResultWithJob(ctx, checkpointURL, warn)
 	if err == nil {
 		err = opener.CheckModel(c)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job/recspec"
@@ -75,6 +76,9 @@ func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
 	}
 	before := s.served
 	m, err := s.loadNewest(ctx)
+	if errors.Is(err, runname.ErrNoResult) {
+		return nil, nil // the run trains again, and the present model stays until it has succeeded
+	}
 	if err != nil || m.State == before.State {
 		return nil, err
 	}
@@ -141,7 +145,7 @@ func (s *modelSource) readNewest(ctx context.Context) (_ *open.Checkpoint, err e
 		return nil, err
 	}
 	stamp := stampRun(ctx, s.opener.Stores, s.runURL)
-	c, err := s.opener.Stores.LoadCheckpointWithJob(ctx, s.runURL, s.warn)
+	c, err := s.opener.Stores.LoadResultWithJob(ctx, s.runURL, s.warn)
 	if err != nil {
 		return nil, err
 	}

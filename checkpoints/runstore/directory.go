@@ -21,6 +21,7 @@ import (
 const (
 	RunStore   = "store"    // the checkpoints, unless the job has a how.store
 	RunJob     = "job.json" // the job in canonical form
+	RunState   = "state"    // one word: running, succeeded, failed or cancelled
 	RunNumber  = ".run"     // the number of its last run; since version 0.9
 	RunHistory = ".runs"    // a Trained for each run, as JSON, the latest first; since version 0.10
 )
@@ -65,7 +66,7 @@ func ReadTrained(name string) (trained []Trained) {
 	// An earlier version has trained here last. A copy of a directory may have lost its hidden
 	// files, and then the number is 0.
 	last := Trained{Origin: checkpoints.Origin{Run: number}, OnlyNumber: true}
-	if readText(dir, "state") == "succeeded" {
+	if readText(dir, RunState) == "succeeded" {
 		losses := readText(dir, "loss.csv")
 		row := losses[strings.LastIndexByte(losses, '\n')+1:]
 		_, _ = fmt.Sscanf(row, "%d,%g", &last.ResultStep, &last.ResultLoss) // it may have no row

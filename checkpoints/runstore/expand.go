@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -24,8 +25,9 @@ func (r Resolver) Open(ctx context.Context, q Request) (store checkpoints.Store,
 	return r.locate(ctx, url)
 }
 
-// Expand replaces RUN/step-best or RUN/step-00000300 by the URL of that checkpoint. It returns any
-// other name unchanged. The checkpoints of a job come from its record: see runname.Name.LookUp.
+// Expand replaces RUN/step-best, RUN/step-last or RUN/step-00000300 by the URL of that checkpoint.
+// It returns any other name unchanged. The checkpoints of a job come from its record: see
+// runname.Name.LookUp.
 func (r Resolver) Expand(ctx context.Context, q Request) (string, error) {
 	name := runname.Parse(q.Name)
 	if !name.NeedsLookup() || q.Job != nil || r.IsRelayed(q.Name) {
@@ -63,13 +65,24 @@ func (r Resolver) Exists(ctx context.Context, url string) bool {
 
 // lookUp returns the URL of the checkpoint that a name selects in a store.
 func (r Resolver) lookUp(ctx context.Context, name runname.Name, warn io.Writer) (string, error) {
-	n, err := r.Resolve(ctx, Request{Name: name.Run, Warn: warn})
+	q := Request{Name: name.Run, Warn: warn}
+	if name.Kind == runname.ByRecency {
+		q.Purpose = ToWatch
+	}
+	n, err := r.Resolve(ctx, q)
 	if err != nil {
 		return "", err
 	}
 	defer n.Store.Close()
-	if len(n.Checkpoints) == 0 && n.Doubt == nil {
+	newest := slices.IndexFunc(n.Checkpoints, isCommitted)
+	if newest < 0 && n.Doubt == nil {
 		return "", WithStoreCode(fmt.Errorf("run %s: find a checkpoint: %w", name.Run, checkpoints.ErrNotExist))
+	}
+	if name.Kind == runname.ByRecency {
+		if n.Doubt != nil {
+			return "", WithStoreCode(n.Doubt)
+		}
+		return n.Store.URL() + "/" + n.Checkpoints[newest].Dir, nil
 	}
 	if name.Kind == runname.ByStep {
 		dir, err := n.FindStep(ringleader.Step(name.Step))

@@ -29,8 +29,15 @@ func (r Resolver) ReadFirst(ctx context.Context, q Request, read func(store chec
 		return nil, WithStoreCode(ExplainMissing(ctx, store, dir, readDir(dir)))
 	}
 	n, err := r.ResolveIn(ctx, store, "", q)
+	if err == nil && q.Purpose == ToUse {
+		var nested string
+		if nested, err = n.findOnlyNested(); nested != "" {
+			q.Name = nested
+			return r.ReadFirst(ctx, q, read)
+		}
+	}
 	if err == nil {
-		err = n.readFirst(ctx, readDir, q.Warn)
+		err = n.readFirst(ctx, q, readDir)
 	}
 	if err == nil {
 		n.warnIfUnfinished(q)
@@ -42,7 +49,7 @@ func (r Resolver) ReadFirst(ctx context.Context, q Request, read func(store chec
 	return nil, WithStoreCode(fmt.Errorf("run %s: %w", q.Name, err))
 }
 
-// warnIfUnfinished warns a caller that uses the model of a store in which no job has ended. Without
+// warnIfUnfinished warns a caller that reads the model of a store in which no job has ended. Without
 // an origin, the store does not tell.
 func (n *Named) warnIfUnfinished(q Request) {
 	if q.Purpose == ToRead && n.IsStore && n.Run != nil && n.Run.Origin != nil && !n.Run.Newest().IsResult() {
@@ -64,13 +71,16 @@ func ExplainMissing(ctx context.Context, store checkpoints.Store, dir string, er
 
 const goneAdvice = "retention or `ringleader checkpoint prune` may have deleted it"
 
-func (n *Named) readFirst(ctx context.Context, read func(dir string) error, warn io.Writer) error {
+func (n *Named) readFirst(ctx context.Context, q Request, read func(dir string) error) error {
 	if n.Doubt != nil {
 		return n.Doubt
 	}
+	if q.Purpose == ToUse && n.Run != nil {
+		return n.readResult(ctx, q.Name, read)
+	}
 	skipped, err := checkpoints.ReadFirst(n.Checkpoints, read)
 	for _, damage := range skipped {
-		fmt.Fprintf(cmp.Or(warn, io.Discard), "ringleader: skipped checkpoint: %v\n", damage)
+		fmt.Fprintf(cmp.Or(q.Warn, io.Discard), "ringleader: skipped checkpoint: %v\n", damage)
 	}
 	if !checkpoints.IsDamage(err) {
 		return err

@@ -28,12 +28,16 @@ type Purpose int
 
 // The purposes.
 const (
-	// ToRead prefers a run that has succeeded, whose model the caller will use.
+	// ToRead prefers a run that has succeeded, which the caller will describe or evaluate.
 	ToRead Purpose = iota
 	// ToResume prefers the run with the highest step, if the name is the job's own store.
 	ToResume
 	// ToReplay takes the last run that a directory has begun, even if it has no checkpoint.
 	ToReplay
+	// ToUse takes only the checkpoint with which a run has succeeded: see result.go.
+	ToUse
+	// ToWatch takes the latest run that has a checkpoint, as RUN/step-last does.
+	ToWatch
 )
 
 // Request asks what a name means.
@@ -72,7 +76,7 @@ func (r Resolver) ResolveIn(ctx context.Context, store checkpoints.Store, dir st
 	n.catalog = cmp.Or(catalog, n.catalog)
 	trained := ReadTrained(q.Name)
 	if problem := checkRecords(q.Name); problem != nil {
-		warnf(q.Warn, "%s may stand for a different run than it has trained: %v", q.Name, problem)
+		n.reportStandIn(q, fmt.Sprintf("%s may stand for a different run than it has trained: %v", q.Name, problem), "")
 	}
 	switch {
 	case q.Job.GetRun() != 0:
@@ -90,13 +94,15 @@ func (r Resolver) ResolveIn(ctx context.Context, store checkpoints.Store, dir st
 		if _, err := store.Stat(ctx, checkpoints.ManifestName); err == nil {
 			return n, nil // the store was opened at a checkpoint
 		}
-		n.chooseNested(q.Warn)
+		n.chooseNested(q)
 	default:
-		isDirectory := n.chooseTrained(ctx, q.Name, trained, q.Warn)
+		isDirectory := n.chooseTrained(ctx, q, trained)
 		if !isDirectory {
-			n.chooseOfStore(q.resumes(store), q.Warn)
+			n.chooseOfStore(q)
 		}
-		n.setRun(r.Follower.chooseRun(n.catalog, n.Run))
+		if q.Purpose != ToWatch {
+			n.setRun(r.Follower.chooseRun(n.catalog, n.Run))
+		}
 		n.IsStore = !isDirectory
 		n.listCheckpoints(false)
 		isRecorded := isDirectory && n.Number == trained[0].Number()
@@ -125,36 +131,36 @@ func (n *Named) chooseOfJob(j *rpcpb.JobInfo) {
 }
 
 // chooseNested lets a folder without a checkpoint of its own stand for those below it.
-func (n *Named) chooseNested(warn io.Writer) {
+func (n *Named) chooseNested(q Request) {
 	n.Checkpoints = n.catalog.Listed
-	if i := slices.IndexFunc(n.Checkpoints, isCommitted); i >= 0 {
-		warnf(warn, "%s has no checkpoint of its own, so it stands for those below it; the newest is %s"+adviseNaming,
+	if i := slices.IndexFunc(n.Checkpoints, isCommitted); i >= 0 && q.Purpose != ToUse {
+		warnf(q.Warn, "%s has no checkpoint of its own, so it stands for those below it; the newest is %s"+adviseNaming,
 			n.Store.URL(), n.Checkpoints[i].Dir)
 	}
 }
 
 // chooseTrained chooses the last run that a directory has trained and that has a checkpoint. It
 // returns false if the name is no directory, or if the directory's records do not tell.
-func (n *Named) chooseTrained(ctx context.Context, runURL string, trained []Trained, warn io.Writer) bool {
+func (n *Named) chooseTrained(ctx context.Context, q Request, trained []Trained) bool {
 	for i, t := range trained {
 		run := t.FindIn(n.catalog)
 		if t.OnlyNumber && run == nil && !mayBePruned(ctx, n.Store) {
-			warnf(warn, "no checkpoint records the run of %s, so the directory stands for its store"+adviseNaming, runURL)
+			n.reportStandIn(q, "no checkpoint records the run of "+q.Name, ", so the directory stands for its store"+adviseNaming)
 			return false
 		}
 		if run == nil {
 			continue
 		}
 		if i > 0 {
-			warnf(warn, "the last run of %s has no checkpoint, so the directory stands for its earlier run %d"+adviseNaming,
-				runURL, run.Number())
+			n.reportStandIn(q, fmt.Sprintf("the last run of %s has no checkpoint", q.Name),
+				fmt.Sprintf(", so the directory stands for its earlier run %d"+adviseNaming, run.Number()))
 		} else if t.Origin.Run == 0 && len(n.catalog.Runs) > 1 {
-			warnf(warn, "%s does not record its run, and stands for run %d of the %d in its store"+adviseNaming,
-				runURL, run.Number(), len(n.catalog.Runs))
+			n.reportStandIn(q, q.Name+" does not record its run",
+				fmt.Sprintf(", and stands for run %d of the %d in its store"+adviseNaming, run.Number(), len(n.catalog.Runs)))
 		}
 		if step := run.Newest().Step; step < t.resultStep() {
-			warnf(warn, "%s has ended at step %d, but its run now has only step %d; a later checkpoint is missing or damaged",
-				runURL, t.resultStep(), step)
+			n.reportStandIn(q, fmt.Sprintf("%s has ended at step %d, but its run now has only step %d; a later checkpoint is missing or damaged",
+				q.Name, t.resultStep(), step), "")
 		}
 		n.setRun(run)
 		return true
@@ -169,7 +175,12 @@ func (n *Named) chooseTrained(ctx context.Context, runURL string, trained []Trai
 }
 
 // chooseOfStore chooses the run that the name of a store means.
-func (n *Named) chooseOfStore(isOwnStore bool, warn io.Writer) {
+func (n *Named) chooseOfStore(q Request) {
+	if q.Purpose == ToWatch {
+		n.setRun(n.catalog.Runs[0])
+		return
+	}
+	isOwnStore, warn := q.resumes(n.Store), q.Warn
 	n.setRun(n.catalog.FindResult())
 	if isOwnStore {
 		n.setRun(n.catalog.FindResumable())
@@ -178,6 +189,7 @@ func (n *Named) chooseOfStore(isOwnStore bool, warn io.Writer) {
 	latest := n.catalog.Runs[0]
 	isTied := slices.ContainsFunc(n.catalog.Checkpoints, func(c Checkpoint) bool { return c.Step == chosen.Step && c.Dir != chosen.Dir })
 	switch {
+	case q.Purpose == ToUse && !n.Run.HasSucceeded(): // readResult decides
 	case chosen.hasFailed() && !isOwnStore:
 		warnf(warn, "no run in %s has succeeded, so it stands for %s, which has failed its required evaluation"+adviseNaming,
 			n.Store.URL(), chosen.Dir)

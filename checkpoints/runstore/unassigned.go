@@ -37,13 +37,13 @@ func (n *Named) checkUnassigned(ctx context.Context, q Request, isRecorded bool)
 			}
 		case c.Problem == nil:
 			// Old versions wrote no origin, and a partial copy may lack it.
-			if q.Warn != nil && chosen.Origin != nil && n.isNewer(ctx, c, chosen) {
-				warnf(q.Warn, "%s is newer than %s, but its run is unknown: it has no %s", c.Dir, chosen.Dir, checkpoints.OriginName)
+			if (q.Warn != nil || q.Purpose == ToUse) && chosen.Origin != nil && n.isNewer(ctx, c, chosen) {
+				n.reportStandIn(q, fmt.Sprintf("%s is newer than %s, but its run is unknown: it has no %s", c.Dir, chosen.Dir, checkpoints.OriginName), "")
 			}
 		case !n.isNewer(ctx, c, chosen) && !n.mayEndLaterRun(ctx, c):
 			warnf(q.Warn, "the run of %s is unknown: %v", c.Dir, c.Problem)
 		case maySkip:
-			warnf(q.Warn, "%s is newer than %s, but its run is unknown: %v", c.Dir, chosen.Dir, c.Problem)
+			n.reportStandIn(q, fmt.Sprintf("%s is newer than %s, but its run is unknown: %v", c.Dir, chosen.Dir, c.Problem), "")
 		case n.Doubt == nil:
 			n.Doubt = fmt.Errorf("%s is newer than %s, but its run is unknown: %w; name the checkpoint that you mean, such as %s/%[1]s",
 				c.Dir, chosen.Dir, c.Problem, n.Store.URL())

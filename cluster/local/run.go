@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/divergence"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/runs"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
@@ -110,7 +111,7 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 
 // StateFile is the file in the directory of a run that has one word: running, succeeded, failed or
 // cancelled. A run that was killed has failed, but stays running if its coordinators died with it.
-const StateFile = "state"
+const StateFile = runstore.RunState
 
 func writeState(dir, state string) error {
 	return atomicfile.WriteFile(filepath.Join(dir, StateFile), []byte(state+"\n"), 0o666)

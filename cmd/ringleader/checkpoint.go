@@ -287,7 +287,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			"  ringleader checkpoint export run --dir exported --data shop\n" +
 			"  ringleader checkpoint export lora-run --dir adapter --allow-programs",
 	}
-	addRunE(cmd, withNewest(func(cmd *cobra.Command, run foundRun) error {
+	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
 		if (out == "") == (dir == "") {
 			return exitcode.With(exitcode.Usage, errors.New("want either --out FILE or --dir DIR"))
 		}
@@ -297,12 +297,16 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 		if len(set) > 0 && (dir == "" || data != "") {
 			return exitcode.With(exitcode.Usage, errors.New("--set changes how a program is loaded; expected --dir DIR, and no --data"))
 		}
-		opener := run.opener
-		load, written := opener.Stores.LoadCheckpoint, dir+": the model"
-		if dir != "" {
-			load = opener.Stores.LoadCheckpointWithJob
+		url, err := run.findResult()
+		if err != nil {
+			return err
 		}
-		c, err := load(cmd.Context(), run.url, cmd.ErrOrStderr())
+		opener := run.opener
+		load, written := opener.Stores.LoadResult, dir+": the model"
+		if dir != "" {
+			load = opener.Stores.LoadResultWithJob
+		}
+		c, err := load(cmd.Context(), url, cmd.ErrOrStderr())
 		if err == nil && len(set) > 0 {
 			err = setFromHere(&c.Job, set)
 		}
@@ -322,7 +326,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			err = cli.PrintValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
 		}
 		return err
-	}))
+	})
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "", "FILE: new file to write")
 	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export, or for --data")

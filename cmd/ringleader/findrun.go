@@ -99,6 +99,15 @@ func (r foundRun) findNewest() (string, error) {
 	return "", exitcode.With(exitcode.Input, fmt.Errorf("job %s is %s, and has no checkpoint on record", r.job.Id, api.StateName(r.job.State)))
 }
 
+// findResult is findNewest for a command that hands the model on. It refuses a job that has not
+// succeeded. Whoever loads the URL checks all other runs.
+func (r foundRun) findResult() (string, error) {
+	if r.job != nil && !checkpoints.IsDir(r.url) && r.job.State != rpcpb.JobState_JOB_STATE_SUCCEEDED {
+		return "", exitcode.With(exitcode.Input, runname.RefuseJob(r.job.Id, api.StateName(r.job.State)))
+	}
+	return r.findNewest()
+}
+
 func (r foundRun) newRequest() runstore.Request {
 	return runstore.Request{Name: r.url, Job: r.job, Warn: stderr}
 }

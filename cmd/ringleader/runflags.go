@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/app/cli"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 )
 
 // prepareRuns lets a command that reads runs by their URLs take ids and keys too. It replaces each
@@ -27,6 +28,11 @@ func prepareRuns(cmd *cobra.Command) {
 		defer func() { coordinators.close(); opener = before }()
 		var missing error
 		resolve := func(name string) (string, error) {
+			parsed := runname.Parse(name)
+			followsNewest := cmd.Annotations[cli.FollowsRuns] != "" && parsed.Kind == runname.ByRecency
+			if followsNewest { // the command looks the checkpoint up again and again
+				name = parsed.Run
+			}
 			found, err := coordinators.findRun(cmd.Context(), name)
 			if err != nil {
 				return "", err
@@ -35,10 +41,13 @@ func prepareRuns(cmd *cobra.Command) {
 				opener.Stores.Relayed = append(opener.Stores.Relayed, found.relayed)
 			}
 			missing = errors.Join(missing, found.missing)
-			if cmd.Annotations[cli.FollowsRuns] != "" && found.job.GetEndedMs() == 0 {
-				return found.url, nil
+			switch {
+			case followsNewest && found.job.GetEndedMs() == 0:
+				return found.url + parsed.Suffix, nil
+			case followsNewest, cmd.Annotations[cli.TakesUnfinished] != "":
+				return found.findNewest()
 			}
-			return found.findNewest()
+			return found.findResult()
 		}
 		if args, err = replaceRuns(cmd, args, resolve); err != nil {
 			if v := cli.JSONOf(cmd); v != nil && !v.IsSwitch() {

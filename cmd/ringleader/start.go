@@ -63,19 +63,19 @@ func (c *connection) findOrigin(ctx context.Context, flag, name string, missing 
 func (l *localFlags) findOrigins(ctx context.Context) (end func(error) error) {
 	conn, before := l.cluster.connect(), opener.Stores.Relayed
 	var unknown error
-	resolve := func(flag, name string) string {
+	resolve := func(flag, name string, choose func(foundRun) (string, error)) string {
 		run := conn.findOrigin(ctx, flag, name, &l.Missing)
 		if unknown = errors.Join(unknown, run.missing); run.isRelayed() {
 			opener.Stores.Relayed = append(opener.Stores.Relayed, run.relayed)
 		}
-		url, err := run.findNewest()
+		url, err := choose(run)
 		if err != nil {
 			l.Missing = cmp.Or(l.Missing, fmt.Errorf("--%s %s: %w", flag, name, err))
 		}
 		return cmp.Or(url, name)
 	}
 	l.Names.ResumeName, l.Names.StartName = l.Resume, l.start
-	l.Resume, l.start = resolve("resume", l.Resume), resolve("start-from", l.start)
+	l.Resume, l.start = resolve("resume", l.Resume, foundRun.findNewest), resolve("start-from", l.start, foundRun.findResult)
 	if len(opener.Stores.Relayed) > 0 {
 		l.Missing = cmp.Or(l.Missing, exitcode.With(exitcode.Input, fmt.Errorf(
 			"the workers of this machine cannot read %s; want access to that store, or `ringleader job submit`", opener.Stores.Relayed[0].URL())))

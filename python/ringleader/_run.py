@@ -77,18 +77,26 @@ class Run:
         It has `digest`, `state_dict` and `arrays`, and `resume` and `start_from` take it. They
         raise InputError unless the job has `how.checkpoint.best` or `what.stop`, or is no program.
         """
-        best = Run(self.name.rstrip("/").removesuffix("/step-best") + "/step-best")
-        best._env = self._env
-        return best
+        return self._select("/step-best")
+
+    def last(self) -> "Run":
+        """Returns the newest checkpoint, also of a run that has failed or still trains.
+
+        It has the same methods as `best`, and `resume` and `start_from` take it.
+        """
+        return self._select("/step-last")
 
     def digest(self) -> str:
         """Returns the state digest of the newest checkpoint. Equal digests mean equal bits."""
         return cast(str, self._ask("checkpoint digest")["state_digest"])
 
     def state_dict(self) -> "dict[str, torch.Tensor]":
-        """Returns the model of the newest checkpoint for `load_state_dict`. It needs PyTorch.
+        """Returns the trained model for `load_state_dict`. It needs PyTorch.
 
         The tensors are on the CPU, and have the names, shapes and types of the model's own.
+
+        Raises:
+            InputError: the run has not succeeded. `last` has its newest state.
         """
         from safetensors.torch import load_file
 
@@ -109,6 +117,12 @@ class Run:
             as_of: the time of the last exported action: "end", "cut", a date or a time.
         """
         self._ask("checkpoint export", dir=dir, data=data, as_of=as_of)
+
+    def _select(self, suffix: str) -> "Run":
+        run = self.name.rstrip("/").removesuffix("/step-best").removesuffix("/step-last")
+        selected = Run(run + suffix)
+        selected._env = self._env
+        return selected
 
     def _load_model(self, load: Callable[[Path], T]) -> T:
         with tempfile.TemporaryDirectory(prefix="ringleader-") as folder:

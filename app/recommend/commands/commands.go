@@ -20,9 +20,15 @@ type Set struct {
 
 // New returns the commands, in the order in which the help lists them.
 func New(env cli.Env) Set {
+	data := newData(env)
+	for _, cmd := range data.Commands() {
+		if cmd.Name() == "audit" {
+			cli.Annotate(cmd, cli.TakesUnfinished)
+		}
+	}
 	return Set{
-		Data:       newData(env),
-		Models:     []*cobra.Command{newEvaluate(env), newEmbed(env), newRecommend(env), newServe(env)},
+		Data:       data,
+		Models:     []*cobra.Command{cli.Annotate(newEvaluate(env), cli.TakesUnfinished), newEmbed(env), newRecommend(env), newServe(env)},
 		Checkpoint: []*cobra.Command{checkpointChooseTerms(env)},
 	}
 }

@@ -83,8 +83,8 @@ func (g Guard) Check(ctx context.Context, named Places) (v Verdict, _ error) {
 }
 
 func (g Guard) checkUse(ctx context.Context, url string, u use, v *Verdict) error {
-	if name := runname.Parse(url); u == forking && name.Kind == runname.ByScore {
-		// The best checkpoint may lie anywhere below its run.
+	if name := runname.Parse(url); u == forking && (name.Kind == runname.ByScore || name.Kind == runname.ByRecency) {
+		// The checkpoint may lie anywhere below its run.
 		if err := g.checkUse(ctx, name.Run, u, v); err != nil {
 			return err
 		}

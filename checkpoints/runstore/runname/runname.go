@@ -18,6 +18,12 @@ import (
 // Best stands for the directory of a run's best checkpoint, as in RUN/step-best.
 const Best = "step-best"
 
+// Last stands for the directory of a run's newest checkpoint, whether or not the run has succeeded.
+const Last = "step-last"
+
+// ErrNoResult says that a name was to stand for the result of a run that has none.
+var ErrNoResult = errors.New("the run has not succeeded")
+
 // Kind says which checkpoint of a run a name selects.
 type Kind int
 
@@ -27,6 +33,7 @@ const (
 	ByDirectory             // RUN/step-00000300-1234abcd
 	ByStep                  // RUN/step-00000300
 	ByScore                 // RUN/step-best
+	ByRecency               // RUN/step-last
 )
 
 // Name is a parsed name.
@@ -37,7 +44,7 @@ type Name struct {
 	Step   int64 // for ByDirectory and ByStep
 }
 
-var syntax = regexp.MustCompile(`^(.+)(/step-(?:best|(\d{1,18})|(\d{8,18})-[0-9a-f]{8}))/*$`)
+var syntax = regexp.MustCompile(`^(.+)(/step-(?:best|last|(\d{1,18})|(\d{8,18})-[0-9a-f]{8}))/*$`)
 
 // Parse splits a name. Any text without a known suffix names a whole run.
 func Parse(text string) Name {
@@ -46,6 +53,9 @@ func Parse(text string) Name {
 		return Name{Run: text}
 	}
 	n := Name{Run: match[1], Suffix: match[2], Kind: ByScore}
+	if n.Suffix == "/"+Last {
+		n.Kind = ByRecency
+	}
 	if digits := match[3]; digits != "" {
 		n.Kind = ByStep
 		n.Step, _ = strconv.ParseInt(digits, 10, 64) // 18 digits fit
@@ -58,13 +68,18 @@ func Parse(text string) Name {
 }
 
 // NeedsLookup reports whether the name selects a checkpoint without giving its directory.
-func (n Name) NeedsLookup() bool { return n.Kind == ByStep || n.Kind == ByScore }
+func (n Name) NeedsLookup() bool { return n.Kind != Newest && n.Kind != ByDirectory }
 
 // LookUp returns the directory of the checkpoint that a name with a suffix selects in a job.
 func (n Name) LookUp(j *rpcpb.JobInfo) (dir string, _ error) {
 	switch n.Kind {
 	case ByScore:
 		return CheckBest(j.Id, j.Spec, j.Best.GetDirectory())
+	case ByRecency:
+		if c := FindRecorded(j, -1); c != nil {
+			return c.Directory, nil
+		}
+		return "", fmt.Errorf("job %s has no checkpoint on record", j.Id)
 	case ByStep:
 		if c := FindRecorded(j, n.Step); c != nil {
 			return c.Directory, nil
@@ -83,6 +98,12 @@ func FindRecorded(j *rpcpb.JobInfo, step int64) *rpcpb.CheckpointInfo {
 		}
 	}
 	return nil
+}
+
+// RefuseJob returns the error for a name that was to stand for the result of a job. state is the
+// job's, such as "failed".
+func RefuseJob(id, state string) error {
+	return fmt.Errorf("%w: the state of job %s is %s; to use its newest checkpoint anyway, name %[2]s/%[4]s", ErrNoResult, id, state, Last)
 }
 
 // CheckBest returns the directory that a job has recorded as its best. It fails if there is none,
@@ -104,7 +125,7 @@ func CheckBest(id string, canonical []byte, recorded string) (dir string, _ erro
 // MayMean reports whether a path or URL may have stood for the checkpoint with a URL.
 func MayMean(name, checkpoint string) bool {
 	n := Parse(name)
-	fits := n.Kind == ByScore || n.Kind == ByStep && n.Step == Parse(checkpoint).Step
+	fits := n.Kind == ByScore || n.Kind == ByRecency || n.Kind == ByStep && n.Step == Parse(checkpoint).Step
 	at := place.Of(checkpoint)
 	return at.Within(place.Of(name)) || fits && at.Within(place.Of(n.Run))
 }
