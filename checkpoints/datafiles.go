@@ -5,21 +5,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/object"
-	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // DataFile describes a file that a program has read while it was opened. The job digest covers only
-// a sample of the examples, so a store records these files for each run. A copy of a file has
-// another time, so a difference leads to a warning and decides nothing.
+// a sample of the examples, so a store records these files for each run.
 type DataFile struct {
 	Path     string `json:"path"`
 	Size     int64  `json:"size"`
 	Modified int64  `json:"modified_ns"` // Unix time
+	// Hashes of some spread blocks, and of all bytes. Whole is empty if the blocks cover the file, or
+	// if the files are too large. Both are empty for hidden files, and before version 0.14.
+	Blocks string `json:"blocks,omitempty"`
+	Whole  string `json:"whole,omitempty"`
 }
 
 // dataFileList is the stored form of a run's files. Later versions may add fields.
@@ -84,47 +84,4 @@ func RecordDataFiles(ctx context.Context, store Store, run int, files []DataFile
 		}
 	}
 	return WriteObject(ctx, store, nameDataFileList(run), text, false)
-}
-
-// StatDataFiles describes the recorded files that this machine has, as they are now.
-func StatDataFiles(recorded []DataFile) (now []DataFile) {
-	for _, f := range recorded {
-		if info, err := os.Stat(f.Path); err == nil {
-			now = append(now, DataFile{Path: f.Path, Size: info.Size(), Modified: info.ModTime().UnixNano()})
-		}
-	}
-	return now
-}
-
-// maxNamedFiles is how many changed files a warning names.
-const maxNamedFiles = 4
-
-// WarnOfDataFiles returns a warning that names the files which have changed, or "". A file in only
-// one of the lists does not count, since another machine may have it at another path.
-func WarnOfDataFiles(recorded, now []DataFile) string {
-	byPath := map[string]DataFile{}
-	for _, f := range recorded {
-		byPath[f.Path] = f
-	}
-	var resized, touched []string
-	for _, f := range now {
-		was, known := byPath[f.Path]
-		switch {
-		case !known:
-		case f.Size != was.Size:
-			resized = append(resized, fmt.Sprintf("%s (%d bytes, was %d)", f.Path, f.Size, was.Size))
-		case f.Modified != was.Modified:
-			touched = append(touched, f.Path+" (another modification time)")
-		}
-	}
-	changed := append(resized, touched...) // the certain changes first
-	if len(changed) == 0 {
-		return ""
-	}
-	names := strings.Join(changed[:min(len(changed), maxNamedFiles)], ", ")
-	if more := len(changed) - maxNamedFiles; more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
-	return "the program's data files are not as they were when this run began: " + printable.Escape(names) +
-		". The run keeps what it has learned from the earlier files; to train again, use --from-scratch, and on a cluster a new --key"
 }

@@ -38,7 +38,7 @@ func TestWarningOfManyDataFiles(t *testing.T) {
 	for i := range 1000 {
 		recorded = append(recorded, checkpoints.DataFile{Path: fmt.Sprint("/", i), Size: 8})
 	}
-	if got := checkpoints.WarnOfDataFiles(recorded[1:], recorded[:999]); got != "" {
+	if got := checkpoints.CompareDataFiles(recorded[1:], recorded[:999]); got != nil {
 		t.Errorf("a missing and a new file: %s", got)
 	}
 	now := slices.Clone(recorded)
@@ -46,7 +46,7 @@ func TestWarningOfManyDataFiles(t *testing.T) {
 		now[i].Modified++
 	}
 	now[700].Size++
-	got := checkpoints.WarnOfDataFiles(recorded, now)
+	got := checkpoints.WarnOfDataChanges(checkpoints.CompareDataFiles(recorded, now))
 	if !strings.Contains(got, ": /700 (9 bytes, was 8), /0 (") || !strings.Contains(got, " and 996 more.") {
 		t.Errorf("want the resized file first, and a count of the others: %s", got)
 	}

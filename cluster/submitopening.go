@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -110,6 +111,9 @@ func findRefusal(j *rpcpb.JobInfo) (refusal string) {
 func (s *Submitted) ExplainEnd(ended *rpcpb.JobInfo, err error) error {
 	if err == nil || ended.GetState() != rpcpb.JobState_JOB_STATE_FAILED {
 		return err
+	}
+	if raised := objection.Decode(ended.GetReasonDetail().GetObjections()); raised != nil {
+		return fmt.Errorf("job %s failed: %w", ended.Id, raised) // its reason may have been cut off
 	}
 	if s.unchecked && isUnopened(ended) {
 		err = exitcode.With(exitcode.Input, fmt.Errorf("%w; `ringleader job logs %s` shows what the worker has logged", err, ended.Id))

@@ -121,8 +121,10 @@ func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJo
 		if j.refusal != nil {
 			return j.blame(j.refusal)
 		}
-		if files := j.prepared.files.copy; j.Existed && !s.Retry && files != nil {
-			s.warnOfRepeat(ctx, cl, j.Sent.JobInfo, files)
+		if j.Existed && j.prepared.hasProgram() {
+			if err := s.checkRepeat(ctx, cl, j.Sent.JobInfo, j.prepared); err != nil {
+				return j.blame(err)
+			}
 		}
 	}
 	return ctx.Err()

@@ -10,9 +10,12 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// readLimits returns the built-in jobs that a worker cannot train.
+// readLimits returns the jobs that a worker cannot train.
 func readLimits(r *rpcpb.Register) schedule.Limits {
-	return schedule.Limits{BuiltIn: state.BoundText(r.Limits.GetBuiltIn()), BFloat16: state.BoundText(r.Limits.GetBfloat16())}
+	return schedule.Limits{
+		BuiltIn: state.BoundText(r.Limits.GetBuiltIn()), BFloat16: state.BoundText(r.Limits.GetBfloat16()),
+		Unconfined: state.BoundText(r.Limits.GetUnconfined()),
+	}
 }
 
 // allowsMove reports whether a resume lets a job move to another numerics class. It does if the job

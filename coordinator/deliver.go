@@ -81,7 +81,7 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 }
 
 func (l *leadership) newPreparation(j *logpb.Job, shards []int32, choosesStart bool) *rpcpb.Prepare {
-	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
+	p := &rpcpb.Prepare{JobId: j.Id, Spec: addWaivers(j), Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
 	p.HostProbe = j.Demand.GetHostProbe()
 	p.StoredFiles = describeStoredFiles(j)
 	if state.WaitsForPin(j) {
@@ -142,13 +142,13 @@ func changeAction(a schedule.Action) rpcpb.ChangeAction {
 
 func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Assign {
 	a := &rpcpb.Assign{
-		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: j.Spec,
+		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: addWaivers(j),
 		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
 		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,
 		InheritUrl: state.FindInheritURL(j), Unevaluated: findUnevaluated(j), Unscored: listUnscored(j), SeekAfter: l.findSeekAfter(j),
 		Origin: findOrigin(j), RingGrpc: g.RingGrpc, CreatedMs: g.CreatedMs, Owner: j.Owner, HostProbe: j.Demand.GetHostProbe(),
-		StoredFiles: describeStoredFiles(j),
+		StoredFiles: describeStoredFiles(j), MayObject: j.Demand.GetMayObject(),
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

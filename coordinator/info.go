@@ -52,6 +52,7 @@ func describeGeneration(g *logpb.Generation) *rpcpb.GenerationInfo {
 func describeDetail(d history.Detail) *rpcpb.Detail {
 	return &rpcpb.Detail{
 		Kind: d.Kind, Cause: d.Cause, Worker: d.Worker, Job: d.Job, Step: d.Step, Generation: d.Generation, Result: d.Result,
+		Objections: d.Objections,
 	}
 }
 

@@ -51,8 +51,12 @@ var sourceKinds = map[string]struct {
 		func(_ *rpcpb.Prepare, s job.Spec) string { return s.What.Start.From }},
 }
 
-func testSourceKinds(t *testing.T, f func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, await func(*fakeWorker) (id, source string))) {
-	for name, kind := range sourceKinds {
+// ofRunningSources are the kinds that may name a run which still trains.
+var ofRunningSources = []string{"resume", "fork"}
+
+func testSourceKinds(t *testing.T, names []string, f func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, await func(*fakeWorker) (id, source string))) {
+	for _, name := range names {
+		kind := sourceKinds[name]
 		t.Run(name, func(t *testing.T) {
 			testCluster(t, 1, func(t *testing.T, c *cluster) {
 				f(c, func(key, run string) *rpcpb.SubmitJobRequest {
@@ -82,7 +86,7 @@ func (c *cluster) mustSubmit(r *rpcpb.SubmitJobRequest) string {
 // trains on. They all get the checkpoint of the first arrival, which stays until none of them
 // waits.
 func TestSourceIsOneCheckpoint(t *testing.T) {
-	testSourceKinds(t, func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, await func(*fakeWorker) (string, string)) {
+	testSourceKinds(t, ofRunningSources, func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, await func(*fakeWorker) (string, string)) {
 		base := c.startSource()
 		first := base.commit(2)
 		one := c.mustSubmit(request("tune:lr=1", "/store"))
@@ -110,7 +114,7 @@ func TestSourceIsOneCheckpoint(t *testing.T) {
 // TestSourceThatRetentionRemoves: a checkpoint that a command has been given stays for a while, and
 // one whose deletion has been ordered is refused.
 func TestSourceThatRetentionRemoves(t *testing.T) {
-	testSourceKinds(t, func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, _ func(*fakeWorker) (string, string)) {
+	testSourceKinds(t, ofRunningSources, func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, _ func(*fakeWorker) (string, string)) {
 		base := c.startSource()
 		choose := func() string {
 			url, err := c.tool.ChooseCheckpoint(c.t.Context(), "k", "/store", "")
@@ -144,7 +148,7 @@ func TestSourceThatRetentionRemoves(t *testing.T) {
 // TestFirstWorkerChoosesForTheSweep: two workers open two jobs of a sweep at once, and find other
 // checkpoints in a run that the leader does not know. The second job is opened again.
 func TestFirstWorkerChoosesForTheSweep(t *testing.T) {
-	testSourceKinds(t, func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, await func(*fakeWorker) (string, string)) {
+	testSourceKinds(t, append(ofRunningSources, "start"), func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, await func(*fakeWorker) (string, string)) {
 		r := request("tune:lr=1", "/elsewhere")
 		c.mustSubmit(r)
 		c.mustSubmit(request("tune:lr=2", "/elsewhere"))
@@ -166,6 +170,25 @@ func TestFirstWorkerChoosesForTheSweep(t *testing.T) {
 		answer(b, two, "/elsewhere/step-00000020-0123abcd")
 		if id, source := await(b); id != two || source != "/elsewhere/"+storedStep {
 			c.t.Errorf("job %s is opened with %s", id, source)
+		}
+	})
+}
+
+// TestStartNeedsAResult: the name of a run that still trains is refused, and one of its checkpoints
+// is taken and kept from retention.
+func TestStartNeedsAResult(t *testing.T) {
+	testSourceKinds(t, []string{"start"}, func(c *cluster, request func(key, run string) *rpcpb.SubmitJobRequest, _ func(*fakeWorker) (string, string)) {
+		base := c.startSource()
+		lost, newest := base.commit(1), base.commit(2)
+		for _, name := range []string{"/store", "/store/" + lost} {
+			_, err := c.tool.Submit(c.t.Context(), request("refused", name))
+			if c.wantCode(name, codes.FailedPrecondition, err); strings.Contains(fmt.Sprint(err), "step-last") != (name == "/store") {
+				c.t.Errorf("%s: %v", name, err)
+			}
+		}
+		c.mustSubmit(request("named", "/store/"+newest))
+		if base.commit(4); slices.Contains(base.deleted, newest) {
+			c.t.Errorf("%s was not held", newest)
 		}
 	})
 }

@@ -78,6 +78,9 @@ func (s *Spec) setDependentDefaults(given map[string]int) {
 	if open("how.workers.max") {
 		s.How.Workers.Max = w.Shards
 	}
+	if open("how.evaluate.required") {
+		s.How.Evaluate.Required = w.HasProgram() || s.How.Evaluate.Every > 0
+	}
 	w.Optimizer.setDefaultsOfName(open)
 	if w.Start.From != "" && open("what.optimizer.lr") {
 		w.Optimizer.LR *= StartRate

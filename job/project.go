@@ -65,6 +65,15 @@ func (p *Patterns) mergeNode(n *yaml.Node) error {
 // HasProject tells whether a folder belongs to the program: in place, or as an archive.
 func (p *Program) HasProject() bool { return p.Project != "" || p.Archive != "" }
 
+// NameFile returns the name of a file in objections: its path from the program's folder, unless the
+// absolute one is shorter.
+func (p *Program) NameFile(file string) string {
+	if relative, err := filepath.Rel(filepath.Dir(p.File), file); err == nil && len(relative) < len(file) {
+		return relative
+	}
+	return file
+}
+
 // resolvePlaces puts the program's paths below dir, and gives it a project if a field needs one.
 func (p *Program) resolvePlaces(dir string) {
 	if p.Archive != "" {

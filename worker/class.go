@@ -13,9 +13,12 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
-// describeLimits tells a leader which built-in jobs the worker cannot train.
+// describeLimits tells a leader which jobs the worker cannot train.
 func (a *agent) describeLimits() *rpcpb.WorkerLimits {
 	limits := &rpcpb.WorkerLimits{}
+	if err := a.cfg.Unconfined; err != nil {
+		limits.Unconfined = err.Error()
+	}
 	if err := a.cfg.NoKernels; err != nil {
 		limits.BuiltIn = err.Error()
 	}

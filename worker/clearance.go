@@ -21,6 +21,9 @@ import (
 // *training.JobError. opened is false while the spec lacks its digests. A nil clearance means that
 // there is nothing to check.
 func (a *agent) clearJob(ctx context.Context, id string, spec job.Spec, c *rpcpb.Clearance, opened bool) error {
+	if a.cfg.Unconfined != nil && c.GetLimited() && spec.What.HasProgram() {
+		return a.cfg.Unconfined // a leader of version 0.13 ignores this limit
+	}
 	var err error
 	if c != nil {
 		limit := time.Duration(spec.How.Deadlines.Store)

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -11,7 +10,7 @@ import (
 )
 
 // dataFiles compares the files that a replica's program has read with the files that its run began
-// with. It only warns, so none of its failures costs a step or a checkpoint.
+// with. A list that cannot be read or written never costs a step or a checkpoint.
 type dataFiles struct {
 	present []checkpoints.DataFile // as this worker has found them
 	store   string                 // of the job
@@ -21,13 +20,13 @@ type dataFiles struct {
 	isRecorded bool
 }
 
-// readResumed reads the files of the run that continues from the checkpoint in dir, and returns a
-// warning or "". run is the job's number in its own store, or 0. further are stored files, which
+// readResumed reads the files of the run that continues from the checkpoint in dir, and returns the
+// changes. run is the job's number in its own store, or 0. further are stored files, which
 // were data files if the run had no copy.
-func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir string, run int, further ...checkpoints.DataFile) (warning string) {
+func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir string, run int, further ...checkpoints.DataFile) ([]checkpoints.DataChange, error) {
 	present := slices.Concat(d.present, further)
 	if len(present) == 0 {
-		return ""
+		return nil, nil
 	}
 	var recorded []checkpoints.DataFile
 	var err error
@@ -36,13 +35,13 @@ func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir
 	} else {
 		recorded, err = checkpoints.ReadDataFilesAt(ctx, from, dir)
 	}
-	if err != nil && ctx.Err() == nil {
-		return fmt.Sprintf("a change of the program's data files would go unnoticed: %v", err)
+	if err != nil {
+		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.resumed = recorded
-	return checkpoints.WarnOfDataFiles(recorded, present)
+	return checkpoints.CompareDataFiles(recorded, present), nil
 }
 
 // recordOnce gives the job's store the files that the run began with, unless this worker has.

@@ -82,14 +82,12 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 		g.noteOtherClass(manifest)
 	}
 	if err == nil && !g.isFork(st) {
-		g.noteOtherNumerics(ctx, store, dir, manifest)
-		var uncompared []checkpoints.DataFile
-		if g.rank == 0 && !g.noteEditedFiles(ctx, store, dir, manifest) {
-			uncompared = g.replica.source.Model().StoredDataFiles
+		if err := g.checkHostOfCheckpoint(manifest); err != nil {
+			return err
 		}
-		warning := g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber(), uncompared...)
-		if warning != "" && g.rank == 0 {
-			g.replica.note(warning)
+		g.noteOtherNumerics(ctx, store, dir, manifest)
+		if err := g.checkResumedFiles(ctx, store, dir, manifest); err != nil {
+			return err
 		}
 		return g.replica.LoadState(st)
 	}

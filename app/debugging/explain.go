@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader"
@@ -245,11 +244,9 @@ func (s *Session) compareSurroundings(ctx context.Context, t *trainer, run *open
 	}
 	// The steps are compared in any case.
 	before, _ := checkpoints.ReadDataFiles(ctx, run.Store, run.Number)
-	for _, now := range checkpoints.StatDataFiles(before) {
-		if !slices.Contains(before, now) {
-			s.note(now.Path + " was modified after the run began")
-			return "the data has changed since the run: " + now.Path + " was modified"
-		}
+	if changes := checkpoints.CompareDataFiles(before, checkpoints.DescribeDataFiles(before)); len(changes) > 0 {
+		s.note(changes[0].Now.Path + " was modified after the run began")
+		return "the data has changed since the run: " + changes[0].Now.Path + " was modified"
 	}
 	return cause
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/hostprobe"
 	"github.com/ringleader-dev/ringleader/program"
@@ -36,6 +37,21 @@ func (st Starter) blameHostAtStart(ctx context.Context, start Start, refusal err
 		}
 	}
 	return start, st.Opener.Stores.BlameHost(ctx, refusal, w, opened, own, s.Resume)
+}
+
+// objectToHost objects if this machine would train the rest of a run differently than the one that
+// has written its checkpoint c. A user who has upgraded the libraries only gets the workers' note.
+func (s Stores) objectToHost(ctx context.Context, w *job.What, opened *program.Description, c *Checkpoint) []objection.Objection {
+	recorded := c.Manifest.Libraries[hostprobe.ManifestKey]
+	found := objection.List(hostprobe.Check(w, opened.HostProbe, recorded, "where the run was trained"))
+	if found == nil || !hostprobe.HaveSameLibraries(opened.HostProbe, recorded) {
+		return nil
+	}
+	if origin, _ := s.ReadOrigin(ctx, c.URL); origin != nil && origin.End != nil && origin.End.Complete {
+		return nil // no step is left
+	}
+	found[0].Remedy = "continue on that kind of machine; " + found[0].Remedy
+	return found
 }
 
 // explainOtherData returns advice if a job and a run differ only in what their different CPUs have

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 )
@@ -40,10 +42,35 @@ func (o Opener) CheckInputs(
 	case now.Origin != c.Job.What.DataDigest:
 		f.Notes = []string{UnknownInputs}
 	}
+	if err == nil && w.HasProgram() && f.Was != nil {
+		found := objectToNumbers(f.Was, now)
+		err = o.Waivers.Check(found...)
+		f.Notes = append(f.Notes, o.Waivers.NoteUnneeded(found, objection.OtherImport)...)
+	}
 	if err != nil {
 		return f, exitcode.With(exitcode.Input, err)
 	}
 	return f, nil
+}
+
+// objectToNumbers objects to a data set that does not number things as a program has learned them.
+// Only the program knows what the rows of its tensors mean, so they cannot be mapped by name.
+func objectToNumbers(was, now *dataset.Inputs) []objection.Objection {
+	beginsWith := func(names, first []string) bool {
+		return len(first) <= len(names) && slices.Equal(first, names[:len(first)])
+	}
+	var reason string
+	switch {
+	case was.Origin != now.Origin:
+		reason = "the program was trained on another import, and each import has its own numbers and vectors for the items"
+	case !beginsWith(now.Types, was.Types) || !beginsWith(now.Surfaces, was.Surfaces):
+		reason = "the program was trained with other numbers for the action types or the surfaces"
+	default:
+		return nil
+	}
+	return []objection.Objection{
+		objection.OtherImport.Object(reason, "use the data set of its training, or one that `ringleader data add` has made of it"),
+	}
 }
 
 // findInputs returns what the model of a checkpoint has read, or nil if that is not known.
@@ -65,6 +92,7 @@ func (o Opener) checkForkInputs(ctx context.Context, w job.What, c *Checkpoint) 
 	if err != nil {
 		return nil, err
 	}
+	o.Waivers = w.Program.Waivers()
 	fit, err := o.CheckInputs(ctx, c, w, now, model.SameRows)
 	if errors.Is(err, model.ErrRows) && recordsInputs(c) {
 		err = fmt.Errorf("%w; --start-from maps them by their names", err)

@@ -11,7 +11,9 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/recommender/model"
 )
 
 // TestStartsAndForksCheckInputs changes what a checkpoint says that its model has read.
@@ -64,5 +66,28 @@ func TestStartsAndForksCheckInputs(t *testing.T) {
 		next.What.Start.From = store.URL()
 		_, err = opener.PinData(t.Context(), &next)
 		check("start", err, c.start)
+	}
+}
+
+func TestProgramKeepsTheNumbersOfItsData(t *testing.T) {
+	was := dataset.Inputs{Origin: "first", Types: []string{"view", "buy"}}
+	recorded, err := json.Marshal(was)
+	noError(t, err)
+	c, w := &Checkpoint{Manifest: &checkpoints.Manifest{Inputs: recorded}}, job.What{Program: job.Program{File: "a.py"}}
+	waiving := Opener{Waivers: objection.OfFlags([]string{"other-import"})}
+	for _, now := range []struct {
+		dataset.Inputs
+		isRefused bool
+	}{
+		{dataset.Inputs{Origin: "first", Types: []string{"view", "buy", "share"}}, false},
+		{dataset.Inputs{Origin: "first", Types: []string{"buy", "view"}}, true},
+		{dataset.Inputs{Origin: "second", Types: was.Types}, true},
+	} {
+		if _, err := opener.CheckInputs(t.Context(), c, w, &now.Inputs, model.RowsByName); (objection.List(err) != nil) != now.isRefused {
+			t.Errorf("%+v: %v", now, err)
+		}
+		if _, err := waiving.CheckInputs(t.Context(), c, w, &now.Inputs, model.RowsByName); err != nil {
+			t.Errorf("%+v with a waiver: %v", now, err)
+		}
 	}
 }

@@ -217,3 +217,37 @@ func TestDamagedOriginAfterAReturn(t *testing.T) {
 		checkName(t, w.relayStore(), storeURL, "its run is unknown")
 	})
 }
+
+// TestResultOfAName: whoever hands a model on gets the checkpoint with which its run has succeeded,
+// or an error.
+func TestResultOfAName(t *testing.T) {
+	testWorld(t, func(t *testing.T, w *world) {
+		expect := func(name, want string) {
+			t.Helper()
+			c, err := w.relayStore().LoadResult(t.Context(), name, io.Discard)
+			if err != nil && (checkpoints.IsDir(want) || !strings.Contains(err.Error(), want)) || err == nil && path.Base(c.URL) != want {
+				t.Errorf("%s stands for %+v, %v; want %s", name, c, err, want)
+			}
+		}
+		a, b := filepath.Join(w.dir, "a"), filepath.Join(w.dir, "b")
+		stopped := w.trainLabels(runmodel.Command{Name: "a", StopAt: 2}, 0)
+		expect(a, stopped)
+		expect(storeURL, "how.stop_at has ended it at step 2")
+
+		killed := w.trainLabels(runmodel.Command{Name: "a", Ending: runmodel.Kill, After: 1}, 0)
+		for _, name := range []string{a, storeURL} {
+			expect(name, "has not succeeded")
+			expect(name+"/step-last", killed)
+		}
+		result := w.trainLabels(runmodel.Command{Name: "a"}, 0)
+		later := w.trainLabels(runmodel.Command{Name: "b", FromScratch: true, Ending: runmodel.Kill, After: 2}, 1)
+		expect(a, result)
+		expect(b, "has not succeeded")
+		expect(storeURL, result)
+		expect(storeURL+"/step-last", later)
+
+		w.Damage(result, "model-")
+		expect(a, result+" is damaged")
+		expect(storeURL, result+" is damaged")
+	})
+}

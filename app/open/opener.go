@@ -12,6 +12,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/worker/training"
@@ -40,4 +41,7 @@ type Opener struct {
 
 	// pinModel replaces the part of PinData that opens the program or the data set. Tests set it.
 	pinModel func(context.Context, *job.Spec) (training.Trainable, error)
+
+	// Waivers are those of the command. A job that is opened has its own.
+	Waivers objection.Waivers
 }

@@ -22,6 +22,8 @@ type JobOptions struct {
 	Copy *project.Copy
 	// StoresFiles captures the program's files, as Description.Copy.
 	StoresFiles bool
+	// TrainsHere: the job's workers run on this machine.
+	TrainsHere bool
 	// Lender prepares interpreters for the workers of a local run meanwhile. It may be nil.
 	Lender *program.Lender
 	Debug  *program.Debug // nil: the program has no terminal

@@ -79,6 +79,7 @@ func (j Opening) pinStart(ctx context.Context, w *job.What, m training.Trainable
 	if !recordsInputs(c) {
 		rows = model.MoreRows
 	}
+	j.Opener.Waivers = w.Program.Waivers()
 	fit, err := j.Opener.CheckInputs(ctx, c, *w, now, rows)
 	if errors.Is(err, model.ErrRows) {
 		err = fmt.Errorf("%w; want a data set from `ringleader data add`, "+

@@ -14,9 +14,11 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/jobview"
+	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -84,6 +86,10 @@ func (st Starter) OpenAtStart(ctx context.Context, spec *job.Spec, r StartReques
 		// CheckStore needs the listing too, and must not pass just because the denial has ended.
 		return nil, Start{}, fmt.Errorf("how.store %s: %w", r.Store, s.denied)
 	}
+	// A run that has begun must keep the names of its trainer's waivers, whatever they are.
+	if err := spec.What.Program.Waivers().CheckNames(); err != nil && !s.hasTrainerWaivers(ctx, st.Opener.Stores, spec.What) {
+		return nil, Start{}, &OpenError{exitcode.With(exitcode.Input, err)}
+	}
 	st.avoidOwnResult(ctx, &spec.What, s)
 	st.Predecessors = slices.Concat(st.Predecessors, s.listPrograms())
 	st.keepsCopy = r.Resume != "" && !r.Fork
@@ -99,17 +105,31 @@ func (st Starter) OpenAtStart(ctx context.Context, spec *job.Spec, r StartReques
 	start, err := st.followRule(ctx, *spec, s, func() (Resume, error) { return st.findResume(ctx, *spec, s.StartRequest, warn) })
 	start, err = st.blameHostAtStart(ctx, start, err, spec.What, DescribeProgram(m), s)
 	if err == nil {
-		isFork := s.Fork && !start.Continues
-		start.Warnings = append(start.Warnings, st.warnAtStart(ctx, spec.What, DescribeProgram(m), start, isFork)...)
-		if st.Copy != nil && start.URL != "" {
-			files := st.Copy
-			if opened := DescribeProgram(m); opened != nil && opened.Copy != nil {
-				files = opened.Copy // it lacks the files that have proved to be outputs
-			}
-			start.Warnings = append(start.Warnings, files.WarnOfIgnoredEdits()...)
-		}
+		var warnings []string
+		warnings, err = st.compareWithStart(ctx, spec.What, DescribeProgram(m), start, s)
+		start.Warnings = append(start.Warnings, warnings...)
 	}
 	return m, start, st.offerStoredCode(ctx, err, spec.What, s)
+}
+
+// compareWithStart compares an opened job with the checkpoint at which it starts, and returns
+// warnings or objections. opened is nil unless the job has a program.
+func (st Starter) compareWithStart(ctx context.Context, w job.What, opened *program.Description, start Start, s *survey) (warnings []string, err error) {
+	switch {
+	case start.URL == "":
+		return w.Program.Waivers().NoteUnneeded(nil, objection.File), nil
+	case s.Fork && !start.Continues:
+		warnings, err = st.checkFork(ctx, w, start.URL)
+	case opened != nil:
+		warnings, err = st.checkContinuation(ctx, w, opened, start, s.Store)
+	}
+	if files := st.Copy; files != nil {
+		if opened != nil && opened.Copy != nil {
+			files = opened.Copy // it lacks the files that have proved to be outputs
+		}
+		warnings = append(warnings, files.WarnOfIgnoredEdits()...)
+	}
+	return warnings, err
 }
 
 // avoidOwnResult keeps a repeated fine-tuning from training on top of its own result. A program's

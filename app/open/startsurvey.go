@@ -80,6 +80,18 @@ func (st Starter) surveyStore(ctx context.Context, spec job.Spec, r StartRequest
 	return s, nil
 }
 
+// hasTrainerWaivers reports whether a run that a job may continue has the job's waivers, apart from
+// those of objections.
+func (s *survey) hasTrainerWaivers(ctx context.Context, stores Stores, w job.What) bool {
+	hasSame := func(p job.Program) bool { return p.TrainerWaivers() == w.Program.TrainerWaivers() }
+	if s.Resume != "" {
+		if c, err := stores.PeekResumed(ctx, s.Resume, s.Store); err == nil && hasSame(c.Job.What.Program) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.stored, func(c storedCheckpoint) bool { return hasSame(c.what.Program) })
+}
+
 // refuseStart returns the error for a job that has to wait for its store.
 func refuseStart(storeURL string, cause error) error {
 	return fmt.Errorf("how.store %s: %w: %w", storeURL, job.ErrStartUnknown, cause)

@@ -13,11 +13,11 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/project"
-	"github.com/ringleader-dev/ringleader/program"
 )
 
 // readRecord returns the stored files that the checkpoint in dir was trained with, by their URL.
@@ -139,38 +139,6 @@ func (r *Replayable) readTrainedWith(ctx context.Context, dir string) (record jo
 	return record, spec, err
 }
 
-// warnAtStart compares an opened job with the checkpoint at which it starts. opened may be nil.
-func (st Starter) warnAtStart(ctx context.Context, w job.What, opened *program.Description, start Start, isFork bool) []string {
-	if start.URL == "" || !isFork && opened == nil {
-		return nil
-	}
-	c, err := st.Opener.Stores.PeekCheckpoint(ctx, start.URL)
-	if err != nil {
-		return nil // Go programs may store any JSON as their job
-	}
-	if isFork {
-		return st.warnOfFork(ctx, w, c)
-	}
-	if w.Program.Archive != "" || st.files.Archive != "" {
-		return nil // the program has not run from this machine's disk
-	}
-	c.run = start.run
-	before, warnings, _ := st.Opener.Stores.ReadCopy(ctx, c) // the workers compare the copies too
-	if before == nil {
-		return warnings
-	}
-	var edited []string
-	if opened.Copy != nil {
-		edited = before.ListEdited(opened.Copy)
-	} else {
-		edited = before.ListEditedOnDisk(w.Program.File)
-	}
-	if len(edited) == 0 {
-		return nil
-	}
-	return []string{project.WarnOfEdits(edited, c.Job.What.Program.Numerics, w.Program.Numerics)}
-}
-
 // offerStoredCode completes the refusal of a job whose files have changed since its run was
 // trained. The refusal may be nil.
 func (st Starter) offerStoredCode(ctx context.Context, refusal error, w job.What, s *survey) error {
@@ -180,7 +148,7 @@ func (st Starter) offerStoredCode(ctx context.Context, refusal error, w job.What
 	} else if s.Fork {
 		return refusal
 	}
-	if refusal == nil || run == "" || !st.StoresFiles || st.Copy != nil || exitcode.Of(ctx, refusal) != exitcode.Input {
+	if refusal == nil || run == "" || !st.StoresFiles || st.Copy != nil || exitcode.Of(ctx, refusal) != exitcode.Input || objection.List(refusal) != nil {
 		return refusal
 	}
 	c, err := st.Opener.Stores.PeekResumed(ctx, run, s.Store)

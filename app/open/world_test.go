@@ -74,7 +74,9 @@ func newFixtures(t *testing.T) *fixtures {
 			fmt.Sprint("how.evaluate.every=", runmodel.Period))
 		must(t, err)
 	}
-	text, err := job.Canonical(f.jobs[runmodel.Program])
+	ofSources := f.jobs[runmodel.Program]
+	ofSources.What.Steps = runmodel.SourceSteps
+	text, err := job.Canonical(ofSources)
 	must(t, err)
 	f.sources = []*mem.Store{mem.New()}
 	for version := 1; version <= 3; version++ {

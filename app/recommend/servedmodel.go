@@ -57,7 +57,7 @@ type modelSource struct {
 // runView is what a run had at one time.
 type runView struct {
 	dir   string // of the newest checkpoint
-	stamp string // see stampRun; empty unless that checkpoint was skipped as damaged
+	stamp string // see stampRun; empty unless that checkpoint was damaged, or no result
 }
 
 // loadNext returns the model of a newer checkpoint, or the same model with embeddings that have
@@ -75,10 +75,16 @@ func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
 		return s.retryEmbeddings(ctx), nil
 	}
 	before := s.served
-	m, err := s.loadNewest(ctx)
-	if errors.Is(err, runname.ErrNoResult) {
-		return nil, nil // the run trains again, and the present model stays until it has succeeded
+	c, err := s.readNewest(ctx)
+	if isDamaged := checkpoints.IsDamage(err); isDamaged || errors.Is(err, runname.ErrNoResult) {
+		if s.newest = s.found; isDamaged {
+			fmt.Fprintf(s.warn, "ringleader: skipped checkpoint: %v\n", err)
+		}
+		return nil, nil // the present model stays until the run has an intact result
+	} else if err != nil {
+		return nil, err
 	}
+	m, err := s.loadModel(ctx, c)
 	if err != nil || m.State == before.State {
 		return nil, err
 	}
@@ -116,9 +122,12 @@ func findNewest(ctx context.Context, stores open.Stores, runURL string) (string,
 	return "", open.WithStoreCode(fmt.Errorf("run %s: %w", runURL, checkpoints.ErrNotExist))
 }
 
-// loadFirst loads the newest good checkpoint.
-func (s *modelSource) loadFirst(ctx context.Context) (*server.Model, error) {
-	m, err := s.loadNewest(ctx)
+// loadFirst loads the model that the server begins with.
+func (s *modelSource) loadFirst(ctx context.Context) (m *server.Model, _ error) {
+	c, err := s.readNewest(ctx)
+	if err == nil {
+		m, err = s.loadModel(ctx, c)
+	}
 	if err != nil {
 		return nil, s.nameFlag(err)
 	}
@@ -129,16 +138,7 @@ func (s *modelSource) nameFlag(err error) error {
 	return fmt.Errorf("--%s %s: %w", s.flag, s.runURL, err)
 }
 
-// loadNewest loads the model of the newest good checkpoint.
-func (s *modelSource) loadNewest(ctx context.Context) (*server.Model, error) {
-	c, err := s.readNewest(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s.loadModel(ctx, c)
-}
-
-// readNewest reads the newest good checkpoint, and refuses one of the wrong kind.
+// readNewest reads the checkpoint that the name stands for now, and refuses one of the wrong kind.
 func (s *modelSource) readNewest(ctx context.Context) (_ *open.Checkpoint, err error) {
 	dir, err := findNewest(ctx, s.opener.Stores, s.runURL)
 	if err != nil {
@@ -146,12 +146,11 @@ func (s *modelSource) readNewest(ctx context.Context) (_ *open.Checkpoint, err e
 	}
 	stamp := stampRun(ctx, s.opener.Stores, s.runURL)
 	c, err := s.opener.Stores.LoadResultWithJob(ctx, s.runURL, s.warn)
+	if s.found = (runView{dir: dir}); err != nil || !strings.HasSuffix(c.URL, dir) {
+		s.found.stamp = stamp
+	}
 	if err != nil {
 		return nil, err
-	}
-	s.found = runView{dir: dir}
-	if !strings.HasSuffix(c.URL, dir) {
-		s.found.stamp = stamp
 	}
 	if err := s.opener.CheckModel(c); err != nil {
 		return nil, err

@@ -19,9 +19,9 @@ func TestWeights(t *testing.T) {
 	want, err := opener.Stores.LoadCheckpointWithJob(t.Context(), run, io.Discard)
 	noError(t, err)
 	spec := want.Job
-	_, err = ExportStateDict(t.Context(), opener.Stores, want, file, io.Discard)
+	_, err = ExportStateDict(t.Context(), opener, want, file, io.Discard)
 	noError(t, err)
-	if _, err := ExportStateDict(t.Context(), opener.Stores, want, file, io.Discard); exitcode.Of(t.Context(), err) != exitcode.Input || !strings.Contains(err.Error(), "exists") {
+	if _, err := ExportStateDict(t.Context(), opener, want, file, io.Discard); exitcode.Of(t.Context(), err) != exitcode.Input || !strings.Contains(err.Error(), "exists") {
 		t.Errorf("export over a file: %v", err)
 	}
 

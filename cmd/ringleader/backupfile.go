@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
@@ -80,13 +81,15 @@ func useObject(ctx context.Context, url string, use func(context.Context, checkp
 	return nil
 }
 
-// warnIfBelowStores warns of a backup that the workers can read. stores may be empty.
-func warnIfBelowStores(file, stores string) {
+// checkBackupPlace objects to a backup that the workers could read. stores may be empty.
+func checkBackupPlace(file, stores string, waivers objection.Waivers) error {
 	if !strings.HasPrefix(file, s3Scheme) {
 		file, _ = filepath.Abs(file) // an empty path lies below nothing
 	}
-	if stores != "" && place.Of(file).Resolve().Within(place.Of(stores).Resolve()) {
-		fmt.Fprintf(stderr, "ringleader: warning: the backup lies below --stores %s, where all workers can read it. "+
-			"It contains every job's settings, so keep it in a different bucket or folder\n", printable.Escape(stores))
+	if stores == "" || !place.Of(file).Resolve().Within(place.Of(stores).Resolve()) {
+		return nil
 	}
+	return waivers.Check(objection.ExposedBackup.Object(
+		fmt.Sprintf("the backup would lie below --stores %s, where all workers can read it, and it contains every job's settings", printable.Escape(stores)),
+		"keep it in a different bucket or folder"))
 }

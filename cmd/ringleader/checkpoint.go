@@ -23,6 +23,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -316,7 +317,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
 		} else if err == nil {
 			var n int
-			n, err = runs.ExportStateDict(cmd.Context(), opener.Stores, c, out, cmd.ErrOrStderr())
+			n, err = runs.ExportStateDict(cmd.Context(), opener, c, out, cmd.ErrOrStderr())
 			written = fmt.Sprintf("%s: %d tensors", out, n)
 			if err == nil {
 				noteSafetensors(out)
@@ -328,6 +329,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 		return err
 	})
 	f := cmd.Flags()
+	cli.AddWaiveFlag(cmd, &opener.Waivers, objection.PartialModel)
 	f.StringVar(&out, "out", "", "FILE: new file to write")
 	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export, or for --data")
 	f.StringVar(&data, "data", "", "URL: data set whose items and users are exported with a PinnerFormer")

@@ -8,9 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/coordinator"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -18,6 +20,7 @@ func coordinatorBackup() *cobra.Command {
 	var cluster clusterFlags
 	var dir string
 	var salvage bool
+	var waivers objection.Waivers
 	cmd := &cobra.Command{
 		Use: "backup FILE", Short: "Copy all jobs and their histories to a file",
 		Long: `
@@ -50,11 +53,13 @@ With --salvage, it saves all the others.`,
 				if err != nil {
 					return exitcode.WithStatus(err)
 				}
+				info, _ := cl.Cluster(cmd.Context()) // a cluster that fails now needs its backup
+				if err := checkBackupPlace(file, info.GetStores(), waivers); err != nil {
+					return err
+				}
 				if err := writeBackup(cmd.Context(), file, copied); err != nil {
 					return err
 				}
-				info, _ := cl.Cluster(cmd.Context()) // the backup is written in any case
-				warnIfBelowStores(file, info.GetStores())
 				if file != args[0] {
 					_, err = fmt.Fprintln(cmd.OutOrStdout(), file)
 				}
@@ -64,6 +69,7 @@ With --salvage, it saves all the others.`,
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "DIR: directory of a stopped coordinator, instead of a running cluster")
 	cmd.Flags().BoolVar(&salvage, "salvage", false, "with --data-dir: save what is readable, even if entries are lost")
+	cli.AddWaiveFlag(cmd, &waivers, objection.ExposedBackup)
 	cluster.registerFlags(cmd)
 	return cmd
 }

@@ -69,10 +69,6 @@ how:
 {{- if index .Functions "evaluate"}}
   evaluate:
     every: 100             # steps between calls of the program's evaluate
-    required: true         # the job fails if its last evaluation does
-{{- else if index .Functions "trainer"}}
-  evaluate:
-    required: true         # the job fails if its last validation does
 {{- end}}
 {{- if not .Environment}}
   # python: python3        # interpreter with the program's packages

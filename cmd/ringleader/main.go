@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/recommend/commands"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/worker/device/cuda"
@@ -97,8 +98,10 @@ func reportError(err error, file string) {
 	// errors.Join puts each error on a line of its own.
 	text := strings.ReplaceAll(strings.TrimSpace(err.Error()), "\n", "; ")
 	if file != "" {
-		// A map of texts always has JSON.
-		document, _ := json.Marshal(map[string]string{"error": printable.Escape(text)})
+		document, _ := json.Marshal(struct { // texts always have JSON
+			Error      string                `json:"error"`
+			Objections []objection.Objection `json:"objections,omitempty"`
+		}{printable.Escape(text), objection.List(err)})
 		if os.WriteFile(file, append(document, '\n'), 0o600) == nil {
 			return
 		}

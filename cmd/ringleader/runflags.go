@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // prepareRuns lets a command that reads runs by their URLs take ids and keys too. It replaces each
@@ -21,6 +22,9 @@ func prepareRuns(cmd *cobra.Command) {
 	}
 	var cluster clusterFlags
 	cluster.registerFlags(cmd)
+	if cmd.Flags().Lookup("allow-programs") != nil && cmd.Flags().Lookup("data") != nil {
+		cli.AddWaiveFlag(cmd, &opener.Waivers, objection.OtherImport) // it runs a program on a data set
+	}
 	cli.PrepareFlags(cmd.Flags())
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

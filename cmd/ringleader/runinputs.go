@@ -37,7 +37,8 @@ func compareDataFiles(ctx context.Context, checkpointURL string) (notes []string
 	if err != nil {
 		return []string{fmt.Sprintf("a change of the program's data files would go unnoticed: %v", err)}
 	}
-	if warning := checkpoints.WarnOfDataFiles(recorded, checkpoints.StatDataFiles(recorded)); warning != "" {
+	changes := checkpoints.CompareDataFiles(recorded, checkpoints.DescribeDataFiles(recorded))
+	if warning := checkpoints.WarnOfDataChanges(changes); warning != "" {
 		notes = append(notes, warning)
 	}
 	return notes

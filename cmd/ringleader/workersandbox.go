@@ -18,11 +18,13 @@ import (
 type sandboxFlags struct {
 	mode        string
 	hide, allow []string
+
+	failure error // why the mode auto confines no program; set by openSandbox
 }
 
 func (s *sandboxFlags) registerFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.mode, "sandbox", "auto",
-		"MODE: hide the worker's secrets and other jobs' files from programs: auto (warn if the kernel cannot), on (refuse to start if it cannot), off")
+		"MODE: hide the worker's secrets and other jobs' files from programs: auto (if the kernel cannot, run only administrators' programs), on (refuse to start if it cannot), off")
 	f.StringArrayVar(&s.hide, "sandbox-hide", nil, "PATH: additional file or folder that programs can neither read nor change (repeatable)")
 	f.StringArrayVar(&s.allow, "sandbox-allow", nil, "PATH: file or folder below a hidden one that programs may read and change (repeatable)")
 }
@@ -42,7 +44,9 @@ func (w *workerFlags) openSandbox(log *slog.Logger) (*sandbox.Sandbox, error) {
 	if err := sandbox.Check(); err != nil && s.mode == "on" {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--sandbox on: %w", err))
 	} else if err != nil {
-		log.Warn("programs are not confined: they can read all files of their user, such as those of other jobs", "reason", err)
+		s.failure = fmt.Errorf("this worker has no sandbox, so it runs only administrators' programs: %w. "+
+			"With --sandbox off it runs all, and they can read its key and other jobs' files", err)
+		log.Warn(s.failure.Error())
 	}
 	for _, path := range slices.Concat(s.hide, s.allow) {
 		if _, err := os.Stat(path); err != nil {

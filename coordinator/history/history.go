@@ -98,6 +98,7 @@ type Detail struct {
 	Step        int64
 	Generation  uint64
 	Result      string
+	Objections  string // see objection.Encode
 }
 
 // Line is an event, a reason, or one of the causes of a generation.
@@ -115,11 +116,12 @@ type Message interface {
 	GetStep() int64
 	GetGeneration() uint64
 	GetResult() string
+	GetObjections() string
 }
 
 // Read returns the fields of a message, which may be nil.
 func Read(m Message) Detail {
-	return Detail{m.GetKind(), m.GetCause(), m.GetWorker(), m.GetJob(), m.GetStep(), m.GetGeneration(), m.GetResult()}
+	return Detail{m.GetKind(), m.GetCause(), m.GetWorker(), m.GetJob(), m.GetStep(), m.GetGeneration(), m.GetResult(), m.GetObjections()}
 }
 
 // ToLog returns the fields as the log has them, or nil for a line without a kind.
@@ -129,6 +131,7 @@ func (d Detail) ToLog() *logpb.Detail {
 	}
 	return &logpb.Detail{
 		Kind: d.Kind, Cause: d.Cause, Worker: d.Worker, Job: d.Job, Step: d.Step, Generation: d.Generation, Result: d.Result,
+		Objections: d.Objections,
 	}
 }
 

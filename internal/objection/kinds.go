@@ -16,12 +16,22 @@ type Kind string
 const (
 	// File: a file has other content than the one that the run was trained with.
 	File Kind = "file:NAME"
+	// ForkEpochs: a fork would miscount its epochs, or lose its place in ordered data.
+	ForkEpochs Kind = "fork-epochs"
+	// OtherHost: a machine computes other results than the one that has trained the state.
+	OtherHost Kind = "other-host"
+	// OtherImport: a data set may number its items differently than the one that a program knows.
+	OtherImport Kind = "other-import"
+	// PartialModel: an exported file would lack entries of the model's state.
+	PartialModel Kind = "partial-model"
+	// ExposedBackup: workers could read a backup of the coordinators.
+	ExposedBackup Kind = "exposed-backup"
 )
 
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
 // that waives it would get another digest.
 var kinds = []Kind{
-	File,
+	File, ForkEpochs, OtherHost, OtherImport, PartialModel, ExposedBackup,
 }
 
 // Name returns the name of the objection to a subject. A Kind without a placeholder ignores it.

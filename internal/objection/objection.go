@@ -12,6 +12,7 @@
 package objection
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -27,17 +28,22 @@ type Objection struct {
 
 // Error has the objections that have stopped a command or a job.
 type Error struct {
-	Objections []Objection
+	Objections []Objection `json:"objections"`
 	// Waiver is what the user has to write to go on despite all of them. It includes the waivers
 	// that were given.
-	Waiver string
+	Waiver string `json:"waiver"`
 }
 
-// Error implements error.
+// Error implements error. Neighbours with the same reason and remedy share a sentence.
 func (e *Error) Error() string {
 	var text strings.Builder
-	for _, o := range e.Objections {
-		fmt.Fprintf(&text, "objection %s: %s; %s. ", o.Name, o.Reason, o.Remedy)
+	var names []string
+	for i, o := range e.Objections {
+		names = append(names, o.Name)
+		if rest := e.Objections[i+1:]; len(rest) == 0 || rest[0].Reason != o.Reason || rest[0].Remedy != o.Remedy {
+			fmt.Fprintf(&text, "objection %s: %s; %s. ", strings.Join(names, ", "), o.Reason, o.Remedy)
+			names = nil
+		}
 	}
 	fmt.Fprintf(&text, "To go on anyway: %s", e.Waiver)
 	return text.String()
@@ -49,4 +55,31 @@ func List(err error) []Objection {
 		return e.Objections
 	}
 	return nil
+}
+
+// maxEncoded bounds the result of Encode, which coordinators keep in their log.
+const maxEncoded = 32 << 10
+
+// Encode returns the objections of an error for another process, which otherwise gets only the
+// beginning of the error's text. It returns "" if there are none or too many, or if a wrapper has
+// changed their text, as one does that hides secrets.
+func Encode(err error) string {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || !strings.Contains(err.Error(), e.Error()) {
+		return ""
+	}
+	text, _ := json.Marshal(e) // texts always have JSON
+	if len(text) > maxEncoded {
+		return ""
+	}
+	return string(text)
+}
+
+// Decode returns the *Error that Encode has written, or nil for any other text.
+func Decode(text string) error {
+	var e Error
+	if len(text) > maxEncoded || json.Unmarshal([]byte(text), &e) != nil || len(e.Objections) == 0 {
+		return nil
+	}
+	return &e
 }

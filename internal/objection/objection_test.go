@@ -104,3 +104,30 @@ func TestEveryKindIsListedAndIsNoPythonName(t *testing.T) {
 		}
 	}
 }
+
+func TestObjectionsWithOneReasonShareASentence(t *testing.T) {
+	other := File.ObjectTo("rates.json", settings.Reason, settings.Remedy)
+	const expected = "objection file:settings.json, file:rates.json: it has changed; use a new --dir. To go on"
+	if err := (Waivers{}).Check(settings, other); !strings.HasPrefix(err.Error(), expected) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// redacted replaces the text of its cause, as an error does that hides a secret.
+type redacted struct{ error }
+
+func (redacted) Error() string   { return "***" }
+func (r redacted) Unwrap() error { return r.error }
+
+func TestObjectionsTravel(t *testing.T) {
+	raised := OfJob(nil).Check(settings, labels)
+	got := Decode(Encode(fmt.Errorf("open job: %w", raised)))
+	if got == nil || got.Error() != raised.Error() || !slices.Equal(List(got), List(raised)) {
+		t.Errorf("%v has arrived as %v", raised, got)
+	}
+	for _, text := range []string{Encode(nil), Encode(os.ErrExist), Encode(redacted{raised}), "{}", "["} {
+		if err := Decode(text); err != nil {
+			t.Errorf("%q has the objections %v", text, err)
+		}
+	}
+}

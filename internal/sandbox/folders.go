@@ -118,28 +118,3 @@ func createRoot(root string) error {
 	}
 	return os.Chmod(root, 0o711) // the umask may have taken bits away
 }
-
-// createHome creates a home with a link to each entry of the user's own home that is not hidden. So
-// a program finds the user's packages, caches and data below "~", and its new files are private.
-func createHome(home, own string, hidden *hiddenSet) error {
-	if err := os.Mkdir(home, 0o700); err != nil || own == "" || own == "/" {
-		return err
-	}
-	own = resolve(own)
-	entries, _ := os.ReadDir(own) // the user may have no home
-	for _, entry := range entries {
-		from, to := filepath.Join(home, entry.Name()), filepath.Join(own, entry.Name())
-		var err error
-		switch {
-		case hidden.covers(to):
-		case hidden.parents[to] && strings.HasPrefix(entry.Name(), "."):
-			err = createHome(from, to, hidden) // libraries want to add their folders to ~/.config
-		default:
-			err = os.Symlink(to, from)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}

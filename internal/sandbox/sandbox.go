@@ -6,7 +6,6 @@
 package sandbox
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,7 +18,7 @@ import (
 type Config struct {
 	User string // runs the commands, which only root can choose; empty: the user of this process
 	// Commands can neither read nor change these files and folders, which need not exist yet. The
-	// usual places of credentials are hidden too: see FindCredentials.
+	// usual places of credentials are hidden too: see FindCredentials and home.go.
 	Hide []string
 	// All commands may read and change these paths, also if they lie below hidden ones.
 	Allow       []string
@@ -143,11 +142,10 @@ func startReadOnly(cmd *exec.Cmd, who account, access Access) (*Tree, error) {
 
 // startIn starts a command whose home and temporary folder lie in the empty folder own.
 func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access) (*Tree, error) {
-	hidden := s.findHidden()
-	home, temporary := own+"/home", own+"/tmp"
-	err := os.Mkdir(temporary, 0o700)
+	hidden := s.findHidden(cmd.Path)
+	err := os.Mkdir(own+"/tmp", 0o700)
 	if err == nil {
-		err = createHome(home, cmp.Or(lookUp(cmd.Env, "HOME"), findOwnHome()), hidden)
+		cmd.Env, err = s.mirrorFolders(own, cmd.Env, hidden)
 	}
 	if err == nil {
 		err = who.chownTree(own)
@@ -155,7 +153,6 @@ func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access)
 	if err != nil {
 		return nil, fmt.Errorf("make a home for the program: %w", err)
 	}
-	cmd.Env = append(cmd.Env, "HOME="+home)
 	if s.abi == 0 {
 		return startTree(cmd, who)
 	}
@@ -180,21 +177,28 @@ func (s *Sandbox) Run(cmd *exec.Cmd, access Access) error {
 
 // Hides tells whether a path is hidden or lies below a hidden one. Allow and Access do not count.
 func (s *Sandbox) Hides(path string) bool {
-	return s != nil && s.abi > 0 && s.findHidden().covers(resolve(path))
+	return s != nil && s.abi > 0 && s.findHidden("").covers(resolve(path))
 }
 
 // Closes tells whether a directory takes no new files because it lies above a hidden path.
 func (s *Sandbox) Closes(dir string) bool {
-	return s != nil && s.abi > 0 && s.findHidden().parents[resolve(dir)]
+	return s != nil && s.abi > 0 && s.findHidden("").parents[resolve(dir)]
 }
 
-// findHidden returns what a command that starts now must not reach.
-func (s *Sandbox) findHidden() *hiddenSet {
+// findHidden returns what a command that starts now must not reach. executable may be empty.
+func (s *Sandbox) findHidden(executable string) *hiddenSet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	present := slices.DeleteFunc(append(s.listRoots(), FindCredentials(s.config.Environment)...), func(path string) bool {
 		_, err := os.Lstat(path)
 		return err != nil // to hide it would needlessly close its parent to new files
 	})
-	return newHiddenSet(slices.Concat(s.config.Hide, s.later, present))
+	hidden := newHiddenSet(slices.Concat(s.config.Hide, s.later, present))
+	// Unlike a key, these have no versions beside them: .profile must not hide profile.py.
+	versioned := hidden.files
+	for _, path := range listDotEntries(s.config.Environment, executable) {
+		hidden.add(path)
+	}
+	hidden.files = versioned
+	return hidden
 }

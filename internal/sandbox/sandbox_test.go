@@ -160,8 +160,8 @@ func TestCredentialsAndHome(t *testing.T) {
 	s := New(Config{Environment: []string{"HOME=" + dir + "/home", "AWS_SHARED_CREDENTIALS_FILE=" + dir + "/keys/aws",
 		"AWS_CA_BUNDLE=" + dir + "/keys/bundle", "AWS_CONFIG_FILE=/dev/null", "CREDENTIALS_DIRECTORY=" + dir + "/unit"}})
 	sh := startShell(t, s, dir, Access{})
-	sh.cannot("cat home/.aws/credentials", "cat dotfiles/aws", "cat home/.config/ringleader/token", "cat keys/aws", "cat unit/token")
-	sh.can("cat keys/bundle /dev/null ~/.cache/model ~/data/rows ~/.config/tool/settings", "mkdir ~/.config/new ~/.new", "echo >~/.cache/more",
+	sh.cannot("cat home/.aws/credentials", "cat dotfiles/aws", "cat home/.config/ringleader/token", "cat home/.config/tool/settings", "cat keys/aws", "cat unit/token")
+	sh.can("cat keys/bundle /dev/null ~/.cache/model ~/data/rows", "mkdir ~/.config/new ~/.new", "echo >~/.cache/more",
 		"test -e home/.cache/more -a ! -e home/.new -a ! -e ~/.aws", `test -z "$HF_TOKEN" -a "$HF_HOME" = /hub`)
 	sh.end()
 	if _, err := os.Stat(filepath.Join(dir, "home", "data", "rows")); err != nil {

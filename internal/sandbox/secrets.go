@@ -44,11 +44,22 @@ func FindCredentials(environment []string) []string {
 			}
 		}
 	}
+	addHuggingFace := func(parent, name string) { // its folder also has models, which programs need
+		if parent != "" {
+			places = append(places, filepath.Join(parent, name, "token"), filepath.Join(parent, name, "stored_tokens"))
+		}
+	}
 	for _, home := range []string{lookUp(environment, "HOME"), findOwnHome()} {
 		addFolder(home, ".config/ringleader", "token")
 		addFolder(home, ".aws", "config", "credentials")
 		addFolder(home, ".kube", "config")
 		addFolder(home, ".ssh")
+		addHuggingFace(home, ".cache/huggingface")
+	}
+	addHuggingFace(lookUp(environment, "XDG_CACHE_HOME"), "huggingface")
+	addHuggingFace(lookUp(environment, "HF_HOME"), ".")
+	if token := lookUp(environment, "HF_TOKEN_PATH"); token != "" {
+		places = append(places, token, filepath.Join(filepath.Dir(token), "stored_tokens"))
 	}
 	addFolder(lookUp(environment, "XDG_CONFIG_HOME"), "ringleader", "token")
 	for _, entry := range environment {

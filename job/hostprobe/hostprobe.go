@@ -2,7 +2,7 @@
 // their data and their first weights.
 //
 // A probe travels as text beside its job, because it must not decide whether two jobs are equal.
-// It only explains differences: a missing or unreadable probe has none.
+// A missing or unreadable probe differs from no other.
 package hostprobe
 
 import (
@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -87,14 +88,37 @@ func Compare(here, there, where string) string {
 // ListNotes returns warnings for a job that continues although two probes differ. host is its
 // what.program.host, and the other arguments are those of Compare.
 func ListNotes(here, there, where, host string) (notes []string) {
-	if difference := Compare(here, there, where); difference != "" {
-		notes = append(notes, difference+". If the program uses such operations on the CPU, its weights depend on the worker; "+Advise(here, there, host))
-	}
-	if a, b, ok := decodeBoth(here, there); ok && a.NativeJIT != "" && b.NativeJIT != "" && a.NativeJIT != b.NativeJIT {
-		notes = append(notes, printable.Escape(fmt.Sprintf("TORCH_DISABLE_NATIVE_JIT is %s on this worker, and %s %s. "+
-			"From PyTorch 2.14 on, that selects different GPU kernels; set it in what.program.env", a.NativeJIT, b.NativeJIT, where)))
+	for _, o := range listObjections(here, there, where, host) {
+		notes = append(notes, o.Reason+"; "+o.Remedy)
 	}
 	return notes
+}
+
+// Check objects if a machine would compute a job differently than the one that has trained its
+// state, unless the job allows that. The other arguments are those of Compare.
+func Check(w *job.What, here, there, where string) error {
+	if w.Mixed == "allow" {
+		return nil
+	}
+	return w.Program.Waivers().Check(listObjections(here, there, where, w.Program.Host)...)
+}
+
+func listObjections(here, there, where, host string) (found []objection.Objection) {
+	if difference := Compare(here, there, where); difference != "" {
+		found = append(found, objection.OtherHost.Object(
+			difference+". If the program uses such operations on the CPU, its weights depend on the worker", Advise(here, there, host)))
+	}
+	if a, b, ok := decodeBoth(here, there); ok && a.NativeJIT != "" && b.NativeJIT != "" && a.NativeJIT != b.NativeJIT {
+		found = append(found, objection.OtherHost.Object(printable.Escape(fmt.Sprintf("TORCH_DISABLE_NATIVE_JIT is %s on this worker, and %s %s. "+
+			"From PyTorch 2.14 on, that selects different GPU kernels", a.NativeJIT, b.NativeJIT, where)), "set it in what.program.env"))
+	}
+	return found
+}
+
+// HaveSameLibraries tells whether two probes were made with the same versions of the libraries.
+func HaveSameLibraries(here, there string) bool {
+	a, b, ok := decodeBoth(here, there)
+	return ok && a.Libraries == b.Libraries
 }
 
 // Blame begins a sentence about the difference that Compare has found.

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Warnings about a job's files begin with these words. The Python side uses them too.
@@ -48,8 +50,23 @@ func WarnOfUnreadable(url string, err error) string {
 	return WarnOfUnusable(fmt.Sprintf("%s is damaged, missing or out of reach (%v)", url, err))
 }
 
-// WarnOfEdits returns the warning for a run that continues with edited files. before and now are
-// the values of what.program.numerics.
+// ObjectToEdits returns the objections to continuing a run whose stored files have been edited.
+func ObjectToEdits(edited []string, run string) (found []objection.Objection) {
+	remedy := AdviseOnEdits(run) + "; to go on with the stored version, use --resume without a job file"
+	for _, name := range edited {
+		found = append(found, objection.File.ObjectTo(name, "the run was trained with other content", remedy))
+	}
+	return found
+}
+
+// AdviseOnEdits returns the remedy for a file that has changed since a run was trained.
+func AdviseOnEdits(run string) string {
+	return fmt.Sprintf("to train with today's from the start, use a new --dir or --key and --from-scratch; "+
+		"to go on with it, use a new one and `--resume %s --fork`", run)
+}
+
+// WarnOfEdits returns the warning for a run that continues with edited files, because its job
+// waives them. before and now are the values of what.program.numerics.
 func WarnOfEdits(edited []string, before, now string) string {
 	gradient := ""
 	_, first, _ := strings.Cut(before, " gradient ")
@@ -86,11 +103,9 @@ func quoteSome(names []string) string {
 
 // shortenNames makes paths relative to the program's folder, unless that makes them longer.
 func (c *Copy) shortenNames(names []string) (short []string) {
+	main := job.Program{File: c.Main}
 	for _, name := range names {
-		if relative, err := filepath.Rel(path.Dir(c.Main), name); err == nil && len(relative) < len(name) {
-			name = relative
-		}
-		short = append(short, name)
+		short = append(short, main.NameFile(name))
 	}
 	return short
 }

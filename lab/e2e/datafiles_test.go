@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,15 +38,41 @@ func writeLabelledProgram(t *testing.T, example string) labelledProgram {
 	noError(t, err)
 	data := t.TempDir()
 	p := labelledProgram{t, filepath.Join(t.TempDir(), "train.py"), filepath.Join(data, "labels.txt")}
-	noError(t, os.WriteFile(p.labels, []byte("cat"), 0o644))
+	noError(t, os.WriteFile(p.labels, makeLabels("cat"), 0o644))
 	noError(t, os.WriteFile(p.file, append(fmt.Appendf(nil, readsLabels, p.labels, data), source...), 0o644))
 	return p
 }
 
-// correctLabels changes the file, but not its size.
+// makeLabels returns a file with a label that lies between the blocks which a sample covers.
+func makeLabels(label string) []byte {
+	labels := make([]byte, 1<<20)
+	copy(labels[5000:], label)
+	return labels
+}
+
+// correctLabels changes the file, but neither its size nor its time.
 func (p labelledProgram) correctLabels() {
-	noError(p.T, os.WriteFile(p.labels, []byte("dog"), 0o644))
+	info, err := os.Stat(p.labels)
+	noError(p.T, err)
+	noError(p.T, os.WriteFile(p.labels, makeLabels("dog"), 0o644))
+	noError(p.T, os.Chtimes(p.labels, time.Time{}, info.ModTime()))
+}
+
+// downloadAgain changes only the time of the file.
+func (p labelledProgram) downloadAgain() {
 	noError(p.T, os.Chtimes(p.labels, time.Time{}, time.Unix(1e9, 0)))
+}
+
+// checkObjection runs a command, which must object to the labels alone, and returns the flag that
+// waives that.
+func (p labelledProgram) checkObjection(command []string, flags ...string) (waiver string) {
+	p.Helper()
+	_, stderr, err := runProgram(p.T, append(command, flags...)...)
+	line := regexp.MustCompile(`what\.program\.waive: (\[file:\S*labels\.txt\])`).FindStringSubmatch(stderr)
+	if err == nil || line == nil {
+		p.Fatalf("%s %v: %v; want an objection to the labels alone\n%s", command[0], flags, err, stderr)
+	}
+	return "--set=what.program.waive=" + line[1]
 }
 
 // checkWarning runs a command, which must succeed.
@@ -69,12 +96,13 @@ func TestChangedDataFileInLocalRun(t *testing.T) {
 	local := append([]string{"local", "--lanes=1"}, p.describeJob()...)
 	dir := t.TempDir()
 	p.checkWarning(false, local, "--dir", dir, "--stop-at=2")
+	p.downloadAgain()
 	p.checkWarning(false, local, "--dir", dir, "--stop-at=4")
 	p.correctLabels()
 	moved := t.TempDir()
 	for range 2 { // the run continues, and then returns its recorded result
-		p.checkWarning(true, local, "--dir", moved, "--resume", dir)
-		p.checkWarning(true, local, "--dir", dir)
+		p.checkWarning(true, local, "--dir", moved, "--resume", dir, p.checkObjection(local, "--dir", moved, "--resume", dir))
+		p.checkWarning(true, local, "--dir", dir, p.checkObjection(local, "--dir", dir))
 	}
 	p.checkWarning(false, local, "--dir", dir, "--from-scratch")
 	p.checkWarning(false, local, "--dir", dir)
@@ -104,12 +132,13 @@ func TestTwoKeysInOneStore(t *testing.T) {
 	submit := slices.Concat([]string{"job", "submit", "--wait", "--set=how.store=" + t.TempDir()}, d.flags, p.describeJob())
 	second := []string{"--key=second", "--from-scratch", "--set=how.stop_at=3"}
 	p.checkWarning(false, submit, "--key=first")
+	p.downloadAgain()
 	p.checkWarning(false, submit, "--key=first")
 	p.correctLabels()
 	p.checkWarning(false, submit, second...)
 	p.checkWarning(false, submit, second...)
-	p.checkWarning(true, submit, "--key=first")
-	p.checkWarning(true, submit, "--key=first", "--open-on-worker")
+	p.checkWarning(true, submit, "--key=first", p.checkObjection(submit, "--key=first"))
+	p.checkObjection(submit, "--key=first", "--open-on-worker")
 
 	ask := func(args ...string) string { return mustRun(t, append(args, d.flags...)...) }
 	noError(t, local.Poll(t.Context(), time.Minute, "the second job has stored its log", func(context.Context) (bool, error) {

@@ -31,13 +31,20 @@ func TestForkWarnings(t *testing.T) {
 	s.runIn(half, "--stop-at=8", "--set=what.optimizer.lr=6")
 	fork := func(set ...string) string { return s.runIn(t.TempDir(), setFlags(set, "--fork", "--resume", half)...) }
 
-	shown := fork("what.optimizer.lr=6", "what.shards=6", "what.examples_per_shard=1")
+	const waived = "what.program.waive=[fork-epochs]"
+	for says, set := range map[string][]string{
+		"would skip some examples":                                 {"what.shards=6", "what.examples_per_shard=1"},
+		"source's 0.5 epochs as 1, and train 1 more; --start-from": {"what.shards=6", "what.epochs=2"},
+	} {
+		s.expectRefusal(setFlags(set, "local", s.job, "--dir", t.TempDir(), "--fork", "--resume", half), "objection fork-epochs", says)
+	}
+	shown := fork("what.optimizer.lr=6", "what.shards=6", "what.examples_per_shard=1", waived)
 	counted := regexp.MustCompile(`never (\d+), again (\d+)`).FindStringSubmatch(shown)
 	if counted == nil {
 		t.Fatalf("no evaluation in:\n%s", shown)
 	}
 	s.expectTexts(shown, fmt.Sprintf("skips %s and repeats %s of the 96", counted[1], counted[2]), "best checkpoint behind: step 8 with passes 0.5")
-	s.expectTexts(fork("what.optimizer.lr=12", "what.shards=6", "what.epochs=2"), "1.5 in all", "passes 1.5", "set what.steps to 20")
+	s.expectTexts(fork("what.optimizer.lr=12", "what.shards=6", "what.epochs=2", waived), "1.5 in all", "passes 1.5", "set what.steps to 20")
 	s.expectTexts(fork("what.optimizer.lr=12", "what.shards=6", "what.epochs=0", "what.steps=20"), "passes 2")
 	if shown := fork("what.optimizer.lr=1"); strings.Contains(shown, "skips") {
 		t.Errorf("a fork with the same order warns:\n%s", shown)

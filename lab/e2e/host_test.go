@@ -38,7 +38,7 @@ func TestResumeOnOtherHost(t *testing.T) {
 		text        string // empty: no warning
 	}{
 		{"what.seed=1", otherCPU, true, "The CPU is the likely cause"},
-		{"what.program.config.exact=1", otherCPU, false, "where the checkpoint was written"},
+		{"what.program.config.exact=1", otherCPU, true, "objection other-host"},
 		{"what.program.host=portable", otherCPU, false, ""},
 		{"what.seed=1", []string{"PYTHONPATH=" + site}, false, "numpy 2.1.99"},
 	} {
@@ -47,7 +47,12 @@ func TestResumeOnOtherHost(t *testing.T) {
 		if (err != nil) != c.isRefused || !strings.Contains(said, c.text) || strings.Contains(said, "differ") != (c.text != "") {
 			t.Errorf("%s with %q: %v; expected %q in\n%s", c.set, c.environment, err, c.text, said)
 		}
-		if c.isRefused { // the advice works
+		if strings.Contains(c.text, "objection") { // the waiver works
+			_, said, err = runProgramWith(t, c.environment, "local", job, "--dir", dir, "--set", c.set, "--set", "what.program.waive=[other-host]")
+			if err != nil || !strings.Contains(said, "where the checkpoint was written") {
+				t.Errorf("with a waiver: %v\n%s", err, said)
+			}
+		} else if c.isRefused { // the advice works
 			runLocalWith(t, c.environment, job, "--workers", "1", "--set", c.set, "--resume", dir, "--fork")
 		}
 	}

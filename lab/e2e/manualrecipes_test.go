@@ -89,11 +89,12 @@ bo_gets 403 night-1
 		path:   "docs/guides/cluster/backup.md",
 		before: "train night-1\n" + beAdministrator,
 		after: `ringleader checkpoint verify night-1
-ringleader coordinator backup $STORES/cluster.backup
+fails ringleader coordinator backup $STORES/cluster.backup
+ringleader coordinator backup $STORES/cluster.backup --waive exposed-backup
 case $latest in s3:*) AWS_SECRET_ACCESS_KEY=a-wrong-key fails ringleader coordinator backup $latest ;; esac
 ringleader coordinator restore $latest --data-dir again
 `,
-		want: []string{`ringleader-\d{4}-\d\d-\d\dT\d{6}Z\.backup`, `(?s)job list.*succeeded`, `warning: the backup lies below --stores`},
+		want: []string{`ringleader-\d{4}-\d\d-\d\dT\d{6}Z\.backup`, `(?s)job list.*succeeded`, `the backup would lie below --stores`},
 	},
 	{
 		path: "docs/guides/trainer/ci.md", before: "PIPELINE_ID=7\n",

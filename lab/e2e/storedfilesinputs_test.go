@@ -92,9 +92,11 @@ func TestJobFileMeansTodaysFiles(t *testing.T) {
 	dir := t.TempDir()
 	s.runIn(dir, "--stop-at=4")
 	s.write("configs/penalty.json", "30")
-	s.expectTexts(s.runIn(dir, "--stop-at=6"), "note          the job's files differ", `(changed: "../configs/penalty.json"). The run`)
+	s.expectRefusal([]string{"local", s.job, "--dir", dir}, "objection file:../configs/penalty.json", "what.program.waive: [file:../configs/penalty.json]")
+	s.expectTexts(s.runIn(dir, "--stop-at=6", "--set=what.program.waive=[file:../configs/penalty.json]"), "note          the job's files differ", `(changed: "../configs/penalty.json"). The run`)
 	s.write("src/lab/loss.py", "SCALE = 30")
-	s.expectTexts(s.runIn(dir, "--stop-at=8"), `(changed: "../src/lab/loss.py"), and the first gradient has changed too`)
+	s.expectTexts(s.runIn(dir, "--stop-at=8", "--set=what.program.waive=[file:../configs/penalty.json, file:../src/lab/loss.py]"),
+		`(changed: "../src/lab/loss.py"), and the first gradient has changed too`, `has "file:../configs/penalty.json", but there is no such objection now`)
 	s.write("scripts/helper.py", "SHIFT = 30")
 	s.expectRefusal([]string{"local", s.job, "--dir", dir}, "other code", "local --resume "+dir+" --dir "+dir+" --allow-programs")
 	s.run("local", "--resume", dir, "--dir", dir, "--allow-programs", "--lanes=1")
@@ -173,7 +175,9 @@ def evaluate(params, config):
 	first := ask("job", "submit", s.job, "--key=study")
 	s.write("configs/penalty.json", "30")
 	s.write("untracked.txt", "30")
-	s.expectTexts(ask("job", "submit", s.job, "--key=study"), strings.Fields(first)[0], "keeps the files", "penalty.json")
+	s.expectRefusal(append([]string{"job", "submit", s.job, "--key=study"}, ada.flags...),
+		strings.Fields(first)[0], "keeps the files", "file:../configs/penalty.json", "file:../untracked.txt")
+	s.expectTexts(ask("job", "submit", s.job, "--key=study", "--set=what.program.waive=[file:../configs/penalty.json, file:../untracked.txt]"), strings.Fields(first)[0])
 	s.write("scripts/helper.py", "SHIFT = 30")
 	s.expectRefusal(append([]string{"job", "submit", s.job, "--key=study"}, ada.flags...), "helper.py", "with the stored code")
 

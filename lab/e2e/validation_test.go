@@ -162,7 +162,7 @@ func TestBestAndFailedEvaluations(t *testing.T) {
 	job := writeProgram(t, overfitting+`
 def evaluate(params, config, step, outputs):
     (outputs / "step.txt").write_text(str(step))
-    return {"cross_entropy": {2: 3, 4: 1, 6: 4, 8: 2}[step]}`, "steps: 9, validate: {every: 2}", "checkpoint: {every: 2, keep: 1}")
+    return {"cross_entropy": {2: 3, 4: 1, 6: 4, 8: 2}[step]}`, "steps: 9, validate: {every: 2}", "checkpoint: {every: 2, keep: 1}, evaluate: {required: false}")
 	run := func(args ...string) (string, error) {
 		stdout, stderr, err := runProgram(t, append(args, d.flags...)...)
 		return stdout + stderr, err

@@ -988,8 +988,11 @@ type Demand struct {
 	// Leaders before version 0.12 set only needs09 and needs011.
 	MinLevel        int32  `protobuf:"varint,170,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
 	MinLevelSetting string `protobuf:"bytes,171,opt,name=min_level_setting,json=minLevelSetting,proto3" json:"min_level_setting,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Workers may raise objections to the job. Jobs that a version before 0.14 has admitted go on as
+	// they began. No rule of the log reads it.
+	MayObject     bool `protobuf:"varint,200,opt,name=may_object,json=mayObject,proto3" json:"may_object,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Demand) Reset() {
@@ -1272,6 +1275,13 @@ func (x *Demand) GetMinLevelSetting() string {
 		return x.MinLevelSetting
 	}
 	return ""
+}
+
+func (x *Demand) GetMayObject() bool {
+	if x != nil {
+		return x.MayObject
+	}
+	return false
 }
 
 // DataPinned completes the spec of a job whose submitter could not read the data. The first worker
@@ -3999,7 +4009,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
 	"\aown_key\x18\r \x01(\bR\x06ownKey\x12.\n" +
 	"\x05start\x18Z \x01(\v2\x18.ringleader.log.v1.StartR\x05start\x12\"\n" +
-	"\fshares_files\x18\xb4\x01 \x01(\bR\vsharesFiles\"\xb5\t\n" +
+	"\fshares_files\x18\xb4\x01 \x01(\bR\vsharesFiles\"\xd5\t\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -4043,7 +4053,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12B\n" +
 	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.log.v1.StoredFilesR\vstoredFiles\x12\x1c\n" +
 	"\tmin_level\x18\xaa\x01 \x01(\x05R\bminLevel\x12+\n" +
-	"\x11min_level_setting\x18\xab\x01 \x01(\tR\x0fminLevelSetting\x1a8\n" +
+	"\x11min_level_setting\x18\xab\x01 \x01(\tR\x0fminLevelSetting\x12\x1e\n" +
+	"\n" +
+	"may_object\x18\xc8\x01 \x01(\bR\tmayObject\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -822,6 +822,7 @@ type Detail struct {
 	Step          int64                  `protobuf:"varint,5,opt,name=step,proto3" json:"step,omitempty"`             // that the sentence is about, or else the newest one that the log had
 	Generation    uint64                 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"` // of the job at that time; 0: it had none yet
 	Result        string                 `protobuf:"bytes,7,opt,name=result,proto3" json:"result,omitempty"`          // of an evaluation, as the worker words it
+	Objections    string                 `protobuf:"bytes,8,opt,name=objections,proto3" json:"objections,omitempty"`  // that have failed the job, as objection.Encode writes them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -901,6 +902,13 @@ func (x *Detail) GetGeneration() uint64 {
 func (x *Detail) GetResult() string {
 	if x != nil {
 		return x.Result
+	}
+	return ""
+}
+
+func (x *Detail) GetObjections() string {
+	if x != nil {
+		return x.Objections
 	}
 	return ""
 }
@@ -2806,7 +2814,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x121\n" +
-	"\x06detail\x18\x04 \x01(\v2\x19.ringleader.rpc.v1.DetailR\x06detail\"\xa8\x01\n" +
+	"\x06detail\x18\x04 \x01(\v2\x19.ringleader.rpc.v1.DetailR\x06detail\"\xc8\x01\n" +
 	"\x06Detail\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
@@ -2816,7 +2824,10 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06result\x18\a \x01(\tR\x06result\"\x9a\x04\n" +
+	"\x06result\x18\a \x01(\tR\x06result\x12\x1e\n" +
+	"\n" +
+	"objections\x18\b \x01(\tR\n" +
+	"objections\"\x9a\x04\n" +
 	"\x10SubmitJobRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x1d\n" +

@@ -28,6 +28,7 @@ type WorkerLimits struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BuiltIn       string                 `protobuf:"bytes,1,opt,name=built_in,json=builtIn,proto3" json:"built_in,omitempty"` // bars all of them
 	Bfloat16      string                 `protobuf:"bytes,2,opt,name=bfloat16,proto3" json:"bfloat16,omitempty"`              // bars those in bfloat16
+	Unconfined    string                 `protobuf:"bytes,3,opt,name=unconfined,proto3" json:"unconfined,omitempty"`          // why it cannot confine programs, which bars all but those of administrators
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,14 +77,24 @@ func (x *WorkerLimits) GetBfloat16() string {
 	return ""
 }
 
+func (x *WorkerLimits) GetUnconfined() string {
+	if x != nil {
+		return x.Unconfined
+	}
+	return ""
+}
+
 var File_rpcpb_limits_proto protoreflect.FileDescriptor
 
 const file_rpcpb_limits_proto_rawDesc = "" +
 	"\n" +
-	"\x12rpcpb/limits.proto\x12\x11ringleader.rpc.v1\"E\n" +
+	"\x12rpcpb/limits.proto\x12\x11ringleader.rpc.v1\"e\n" +
 	"\fWorkerLimits\x12\x19\n" +
 	"\bbuilt_in\x18\x01 \x01(\tR\abuiltIn\x12\x1a\n" +
-	"\bbfloat16\x18\x02 \x01(\tR\bbfloat16B2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
+	"\bbfloat16\x18\x02 \x01(\tR\bbfloat16\x12\x1e\n" +
+	"\n" +
+	"unconfined\x18\x03 \x01(\tR\n" +
+	"unconfinedB2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
 
 var (
 	file_rpcpb_limits_proto_rawDescOnce sync.Once

@@ -1834,6 +1834,7 @@ type JobFailed struct {
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	Objections    string                 `protobuf:"bytes,4,opt,name=objections,proto3" json:"objections,omitempty"` // as in Detail
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1889,6 +1890,13 @@ func (x *JobFailed) GetError() string {
 	return ""
 }
 
+func (x *JobFailed) GetObjections() string {
+	if x != nil {
+		return x.Objections
+	}
+	return ""
+}
+
 // Prepared answers Prepare when the preparation has ended.
 type Prepared struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1920,6 +1928,7 @@ type Prepared struct {
 	Corrections     string       `protobuf:"bytes,170,opt,name=corrections,proto3" json:"corrections,omitempty"`                                // what.program.corrections
 	OpenedIn        string       `protobuf:"bytes,180,opt,name=opened_in,json=openedIn,proto3" json:"opened_in,omitempty"`                      // with pin: as in StoredFiles
 	RelativePaths   string       `protobuf:"bytes,181,opt,name=relative_paths,json=relativePaths,proto3" json:"relative_paths,omitempty"`       // with pin: as in StoredFiles
+	Objections      string       `protobuf:"bytes,200,opt,name=objections,proto3" json:"objections,omitempty"`                                  // with error: as in Detail
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2139,6 +2148,13 @@ func (x *Prepared) GetOpenedIn() string {
 func (x *Prepared) GetRelativePaths() string {
 	if x != nil {
 		return x.RelativePaths
+	}
+	return ""
+}
+
+func (x *Prepared) GetObjections() string {
+	if x != nil {
+		return x.Objections
 	}
 	return ""
 }
@@ -2709,6 +2725,7 @@ type Assign struct {
 	Owner         string       `protobuf:"bytes,170,opt,name=owner,proto3" json:"owner,omitempty"`                           // of the job, for a leader that has forgotten it
 	HostProbe     string       `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`  // as in SubmitJobRequest
 	StoredFiles   *StoredFiles `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
+	MayObject     bool         `protobuf:"varint,200,opt,name=may_object,json=mayObject,proto3" json:"may_object,omitempty"` // as in logpb.Demand
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2930,6 +2947,13 @@ func (x *Assign) GetStoredFiles() *StoredFiles {
 		return x.StoredFiles
 	}
 	return nil
+}
+
+func (x *Assign) GetMayObject() bool {
+	if x != nil {
+		return x.MayObject
+	}
+	return false
 }
 
 type Member struct {
@@ -3854,13 +3878,16 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\adigests\x18\x02 \x03(\tR\adigests\"2\n" +
 	"\x05Noted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"X\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"x\n" +
 	"\tJobFailed\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xd2\x06\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1e\n" +
+	"\n" +
+	"objections\x18\x04 \x01(\tR\n" +
+	"objections\"\xf3\x06\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3897,7 +3924,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12!\n" +
 	"\vcorrections\x18\xaa\x01 \x01(\tR\vcorrections\x12\x1c\n" +
 	"\topened_in\x18\xb4\x01 \x01(\tR\bopenedIn\x12&\n" +
-	"\x0erelative_paths\x18\xb5\x01 \x01(\tR\rrelativePaths\"\xbc\x06\n" +
+	"\x0erelative_paths\x18\xb5\x01 \x01(\tR\rrelativePaths\x12\x1f\n" +
+	"\n" +
+	"objections\x18\xc8\x01 \x01(\tR\n" +
+	"objections\"\xbc\x06\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -3941,7 +3971,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
 	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
 	"\tdismisses\x18d \x01(\bR\tdismisses\x125\n" +
-	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\xdb\a\n" +
+	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\xfb\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3980,7 +4010,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05owner\x18\xaa\x01 \x01(\tR\x05owner\x12\x1e\n" +
 	"\n" +
 	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12B\n" +
-	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFilesB\r\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12\x1e\n" +
+	"\n" +
+	"may_object\x18\xc8\x01 \x01(\bR\tmayObjectB\r\n" +
 	"\v_seek_after\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +

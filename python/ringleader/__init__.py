@@ -12,7 +12,7 @@ Progress and notes go to sys.stderr. A failure raises an `Error` with the comman
 
 from ringleader._cluster import Cluster, Job, Sweep
 from ringleader._documents import JobInfo, LogLine, Output, RankedJob
-from ringleader._errors import Error, Failed, InputError, Unreachable, UsageError
+from ringleader._errors import Error, Failed, InputError, Objection, Unreachable, UsageError
 from ringleader._run import Run, local
 
 __all__ = [
@@ -23,6 +23,7 @@ __all__ = [
     "Job",
     "JobInfo",
     "LogLine",
+    "Objection",
     "Output",
     "RankedJob",
     "Run",

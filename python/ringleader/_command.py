@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from ringleader._errors import BY_EXIT_CODE, Error
+from ringleader._errors import BY_EXIT_CODE, Error, Objection
 
 StrPath = str | os.PathLike[str]
 
@@ -123,14 +123,14 @@ def run_command(command: str, operand: StrPath | None, env: Mapping[str, str], *
                 process.send_signal(signal.SIGINT)
                 forward_progress(process.stderr)
                 process.wait()
-                raise KeyboardInterrupt(read_error(error.name)) from None
+                raise KeyboardInterrupt(read_error(error.name)[0]) from None
             except BaseException:
                 process.terminate()
                 raise
         if code := process.returncode:
-            message = read_error(error.name)
+            message, objections = read_error(error.name)
             kind = BY_EXIT_CODE.get(code, Error) if message else Error  # a crash has no message
-            raise kind(message or f"ringleader {command} has ended with status {code}")
+            raise kind(message or f"ringleader {command} has ended with status {code}", objections)
         output.seek(0)
         return output.read()
 
@@ -141,10 +141,10 @@ def forward_progress(lines: Iterable[str]) -> None:
         print(line, end="", file=sys.stderr, flush=True)
 
 
-def read_error(file: str) -> str:
-    """Returns the error that the command has written to a file, or nothing."""
-    document = Path(file).read_bytes()
-    return str(json.loads(document)["error"]) if document else ""
+def read_error(file: str) -> tuple[str, list[Objection]]:
+    """Returns the error that the command has written to a file, or nothing, and its objections."""
+    document = json.loads(Path(file).read_bytes() or "{}")
+    return document.get("error", ""), document.get("objections", [])
 
 
 def format_flags(flags: Mapping[str, Any]) -> list[str]:

@@ -1,8 +1,27 @@
 """An exception for each exit code of the command (docs/reference/exit-codes.md)."""
 
+from collections.abc import Iterable
+from typing import TypedDict
+
+
+class Objection(TypedDict):
+    """A reason why a result would be wrong (docs/reference/objections.md)."""
+
+    name: str  # what a waiver names
+    reason: str
+    remedy: str
+
 
 class Error(Exception):
-    """The command has failed. The text is its message."""
+    """The command has failed. The text is its message.
+
+    Attributes:
+        objections: those that have stopped the command, if any.
+    """
+
+    def __init__(self, message: str = "", objections: Iterable[Objection] = ()) -> None:
+        super().__init__(message)
+        self.objections = list(objections)
 
 
 class Failed(Error):

@@ -3,7 +3,7 @@
 import json
 import os
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -90,24 +90,27 @@ class Run:
         """Returns the state digest of the newest checkpoint. Equal digests mean equal bits."""
         return cast(str, self._ask("checkpoint digest")["state_digest"])
 
-    def state_dict(self) -> "dict[str, torch.Tensor]":
+    def state_dict(self, *, waive: Iterable[str] = ()) -> "dict[str, torch.Tensor]":
         """Returns the trained model for `load_state_dict`. It needs PyTorch.
 
         The tensors are on the CPU, and have the names, shapes and types of the model's own.
+
+        Args:
+            waive: names of objections to go on despite, such as "partial-model".
 
         Raises:
             InputError: the run has not succeeded. `last` has its newest state.
         """
         from safetensors.torch import load_file
 
-        return self._load_model(load_file)
+        return self._load_model(load_file, waive)
 
-    def arrays(self) -> "dict[str, np.ndarray[Any, Any]]":
+    def arrays(self, *, waive: Iterable[str] = ()) -> "dict[str, np.ndarray[Any, Any]]":
         """Returns the tensors of `state_dict` as NumPy arrays, and needs no PyTorch.
 
         A bfloat16 tensor becomes float32, unless JAX or ml_dtypes has added that type to NumPy.
         """
-        return self._load_model(load_arrays)
+        return self._load_model(load_arrays, waive)
 
     def export_pinnerformer(self, dir: StrPath, data: StrPath, *, as_of: str = "end") -> None:
         """Writes the model and its inputs to a new directory, for `ringleader.pinnerformer`.
@@ -124,10 +127,11 @@ class Run:
         selected._env = self._env
         return selected
 
-    def _load_model(self, load: Callable[[Path], T]) -> T:
+    def _load_model(self, load: Callable[[Path], T], waive: Iterable[str]) -> T:
         with tempfile.TemporaryDirectory(prefix="ringleader-") as folder:
             file = Path(folder, "model.safetensors")
-            self._ask("checkpoint export", out=file)
+            names = [waive] if isinstance(waive, str) else list(waive)
+            self._ask("checkpoint export", out=file, waive=names)
             return load(file)
 
     def _ask(self, command: str, **flags: Any) -> Any:

@@ -338,3 +338,19 @@ def test_workers_wanted(cluster: ringleader.Cluster) -> None:
     assert cluster.workers_wanted(labels=labels, no_programs=True) == 0
     assert cluster.workers_wanted("cuda", labels=labels) == 0
     job.cancel()
+
+
+def test_objections() -> None:
+    Path("note.txt").write_text("one")
+    train = Path("train.py")
+    train.write_text(f"{train.read_text()}\nopen({os.path.abspath('note.txt')!r}).close()\n")
+    run = ringleader.local("job.yaml", "run", stop_at=1)
+    with pytest.raises(ringleader.InputError, match="has not succeeded"):
+        ringleader.Run("run/store").arrays()
+    np.testing.assert_equal(ringleader.Run("run/store").last().arrays(), run.arrays())
+    Path("note.txt").write_text("two")
+    with pytest.raises(ringleader.InputError) as raised:
+        ringleader.local("job.yaml", "run")
+    names = [objection["name"] for objection in raised.value.objections]
+    assert names == ["file:note.txt"]
+    assert ringleader.local("job.yaml", "run", set={"what.program.waive": names}).arrays()

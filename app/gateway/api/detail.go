@@ -1,7 +1,10 @@
 package api
 
 import (
+	"cmp"
+	"errors"
 	"github.com/ringleader-dev/ringleader/coordinator/history"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -17,6 +20,10 @@ type Detail struct {
 	Generation uint64 `json:"generation"`       // 0: none yet, or unknown
 	Result     string `json:"result,omitempty"` // of an evaluation, as the worker words it
 	Fault      bool   `json:"fault,omitempty"`  // something went wrong
+
+	// Objections have failed the job, and Waiver is the line of a job file that waives them.
+	Objections []objection.Objection `json:"objections,omitempty"`
+	Waiver     string                `json:"waiver,omitempty"`
 }
 
 // Cause is one of the reasons for a generation.
@@ -28,7 +35,9 @@ type Cause struct {
 }
 
 func describeDetail(d history.Detail) Detail {
-	return Detail{d.Kind, d.Cause, d.Worker, d.Job, d.Step, d.Generation, d.Result, d.IsFault()}
+	raised, _ := errors.AsType[*objection.Error](objection.Decode(d.Objections))
+	raised = cmp.Or(raised, &objection.Error{})
+	return Detail{d.Kind, d.Cause, d.Worker, d.Job, d.Step, d.Generation, d.Result, d.IsFault(), raised.Objections, raised.Waiver}
 }
 
 func describeCauses(g *rpcpb.GenerationInfo) (causes []Cause) {

@@ -37,14 +37,14 @@ func (m *model) checkFinale(finale Finale) *Violation {
 	case DamageOrigin:
 		return m.checkDamagedOrigin(r)
 	case TuneTwice:
-		return m.checkOwnSource("dir", r.first.Longer)
+		return m.checkOwnSource("dir", r)
 	case SubmitTwice:
-		return m.checkOwnSource("key", r.first.Longer)
+		return m.checkOwnSource("key", r)
 	}
 	return nil
 }
 
-// checkDamagedWeights expects each name to export the newest intact checkpoint of its own run, and
+// checkDamagedWeights expects each name to stand for the newest intact checkpoint of its own run, and
 // to fail if there is none.
 func (m *model) checkDamagedWeights(damaged ...string) *Violation {
 	for _, checkpoint := range damaged {
@@ -89,10 +89,13 @@ func (m *model) checkDamagedOrigin(r *run) *Violation {
 }
 
 // checkOwnSource fine-tunes the store's model into the same store, and repeats that command under a
-// new name, as a scheduler does.
-func (m *model) checkOwnSource(prefix string, isLonger bool) *Violation {
-	c, now := m.completeCommand(Command{Name: prefix + "-tuned", Start: OwnSource, Longer: isLonger})
+// new name, as a scheduler does. r is the run that the store stands for.
+func (m *model) checkOwnSource(prefix string, r *run) *Violation {
+	c, now := m.completeCommand(Command{Name: prefix + "-tuned", Start: OwnSource, Longer: r.first.Longer})
 	first := m.world.Train(c, now, Denial{})
+	if !r.isComplete() && strings.Contains(first.Refusal, "has not succeeded") {
+		return nil
+	}
 	c.Name = prefix + "-repeated"
 	second := m.world.Train(c, now, Denial{})
 	switch {

@@ -109,7 +109,8 @@ type World interface {
 	Train(Command, Inputs, Denial) Outcome
 	// TrainUndisturbed returns the result of a command in an empty store of its own.
 	TrainUndisturbed(Command, Inputs) Result
-	// Resolve returns what an export of a name, and of NAME/step-best, would read.
+	// Resolve returns what a reader of a name, and of NAME/step-best, would get. An export may
+	// refuse the name, but must not take another checkpoint.
 	Resolve(name string) Result
 	// ReadOutput returns the text of the output file that a name gives, or "" if there is none. It
 	// also reports whether the user is warned that a different run has written the file.

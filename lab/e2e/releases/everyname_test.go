@@ -29,10 +29,10 @@ func TestEveryName(t *testing.T) {
 	flags := " job.yaml --set how.checkpoint.keep=9 --set how.store=" + store
 	s.runCommand("local --lanes 1 --dir first" + flags)
 	first := s.listByStep(store, 1)
-	s.writeFile("inputs", "0 1 0")
+	s.writeFile(".inputs", "0 1 0")
 	s.runCommand("job submit --wait --key second" + flags)
 	second := s.listByStep(store, 2)
-	s.writeFile("inputs", "0 2 0")
+	s.writeFile(".inputs", "0 2 0")
 	s.runCommand("local --lanes 1 --dir third --stop-at 4" + flags)
 	original := filepath.Join(s.dir, "jobs/nightly", first["4"].Directory)
 	for _, name := range []string{"copies/renamed", "copies/step-6", "copies/step-best"} {
@@ -50,6 +50,8 @@ func TestEveryName(t *testing.T) {
 		meanings[run+"/step-00000004"] = steps["4"]
 		meanings[run+"/"+steps["2"].Directory] = steps["2"]
 	}
+	meanings["second/step-last"] = second["8"]
+	meanings[store+"/step-last"] = s.listByStep(store, 3)["4"]
 	for way, ask := range s.listWaysIn() {
 		t.Run(way, func(t *testing.T) {
 			for _, name := range sample.Slice(t, 3, slices.Sorted(maps.Keys(meanings))) {
@@ -116,7 +118,7 @@ func (s *site) listWaysIn() map[string]func(name string) (string, error) {
 	post := func(what, more string) (string, error) {
 		_, answer := s.callAPI("POST", "/v1/jobs", fmt.Sprintf(
 			`{"job": {"what": {"program": {"file": "train.py", "source": %q, "env": {"INPUTS": %q}}, "examples_per_shard": 128, "shards": 1, "steps": 9%s}}%s}`,
-			s.readFile("train.py"), s.dir+"/inputs", what, more), "")
+			s.readFile("train.py"), s.dir+"/.inputs", what, more), "")
 		var j struct{ ID string }
 		if err := json.Unmarshal([]byte(answer), &j); err != nil || j.ID == "" {
 			return "", errors.New(answer)

@@ -20,8 +20,8 @@ func newLabelledSite(t *testing.T) *site {
 	source, err := os.ReadFile("testdata/relabelled.py")
 	noError(t, err)
 	s.writeFile("train.py", string(source))
-	s.writeFile("inputs", "0 0 0")
-	s.writeFile("job.yaml", "what: {program: {file: train.py, env: {INPUTS: "+s.dir+"/inputs}}, examples_per_shard: 128, shards: 1, steps: 8}\n"+
+	s.writeFile(".inputs", "0 0 0")
+	s.writeFile("job.yaml", "what: {program: {file: train.py, env: {INPUTS: "+s.dir+"/.inputs}}, examples_per_shard: 128, shards: 1, steps: 8}\n"+
 		"how: {evaluate: {every: 2}, checkpoint: {every: 2, keep_best: 1, best: {max: score}}}")
 	return s
 }
@@ -40,10 +40,10 @@ func TestRunMovesIntoAUsedStore(t *testing.T) {
 	s := newLabelledSite(t)
 	s.runCommand("local job.yaml --dir calm")
 	s.runCommand("local job.yaml --dir moved --stop-at 4")
-	s.writeFile("inputs", "0 1 0")
+	s.writeFile(".inputs", "0 1 0")
 	s.runCommand("local job.yaml --dir other --set how.store=shared")
 	other := s.runCommand("checkpoint digest other")
-	s.writeFile("inputs", "0 0 0")
+	s.writeFile(".inputs", "0 0 0")
 	s.checkOutput("local job.yaml --dir moved --set how.store=shared", "started at step 4")
 	s.checkDigest("moved", s.runCommand("checkpoint digest calm"))
 	s.checkDigest("moved/step-best", s.runCommand("checkpoint digest calm/step-best"))
@@ -60,15 +60,21 @@ func TestSourcesOfKeys(t *testing.T) {
 	const base = "job submit job.yaml --set how.store=base --key "
 	const tune = "job submit job.yaml --wait --open-on-worker --key tuned --start-from ./base"
 	s.runCommand(base + "half --wait --set how.stop_at=4")
-	s.checkOutput(tune, "has not finished training: the job starts from its step 4")
+	s.checkOutput(tune, "has not succeeded: how.stop_at has ended it at step 4")
+	s.checkOutput(tune+"/step-last --key early", "has not finished training: the job starts from its step 4")
 	s.runCommand(base + "whole --wait")
-	s.checkOutput(tune, "now stands for step-00000008.* began with .*step-00000004")
+	s.runCommand(tune)
+	s.writeFile(".inputs", "0 1 0")
+	s.runCommand(base + "relabelled --wait")
+	s.checkOutput(tune, "now stands for step-00000008.* began with .*step-00000008")
 	s.runCommand("job submit job.yaml --key busy --set what.steps=1000000")
 	noError(t, local.Poll(t.Context(), limit, "a checkpoint", func(context.Context) (bool, error) {
 		_, err := s.tryCommand("checkpoint list busy/step-best")
 		return err == nil, nil
 	}))
-	s.checkOutput("job submit job.yaml --open-on-worker --start-from busy", `is running, and the job starts from its step \d`)
+	s.checkOutput("job submit job.yaml --open-on-worker --start-from busy", "has not succeeded: .* is running; .*/step-last")
+	s.checkOutput("job submit job.yaml --open-on-worker --fork --resume busy", `is running, and the job starts from its step \d`)
+	s.runCommand("job submit job.yaml --open-on-worker --start-from busy/step-last")
 	stopWorker()
 	s.runCommand(base + "empty --from-scratch")
 	s.checkOutput("job submit job.yaml --start-from empty", "has no checkpoint on record")

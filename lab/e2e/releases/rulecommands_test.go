@@ -23,7 +23,7 @@ import (
 // prepare puts the inputs of a command in place, and returns the arguments that describe its job.
 func (w *realWorld) prepare(c runmodel.Command, in runmodel.Inputs) []string {
 	w.commands++
-	w.shared.writeFile("inputs", fmt.Sprint(in.Examples, in.Labels, w.commands))
+	w.shared.writeFile(".inputs", fmt.Sprint(in.Examples, in.Labels, w.commands))
 	source := filepath.Join(w.dir, "source-"+c.Source)
 	noError(w.T, os.RemoveAll(source))
 	if in.Source != 0 {

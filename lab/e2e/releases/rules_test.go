@@ -64,8 +64,8 @@ func newRuleFixtures(t *testing.T) *ruleFixtures {
 	source, err := os.ReadFile("testdata/relabelled.py")
 	noError(t, err)
 	f.writeFile("train.py", string(source))
-	f.writeFile("inputs", "0 0 0")
-	program := fmt.Sprintf("program: {file: train.py, env: {INPUTS: %s/inputs}}, examples_per_shard: 128", f.dir)
+	f.writeFile(".inputs", "0 0 0")
+	program := fmt.Sprintf("program: {file: train.py, env: {INPUTS: %s/.inputs}}, examples_per_shard: 128", f.dir)
 	evaluated := fmt.Sprintf("evaluate: {every: %d}, ", runmodel.Period)
 	for kind, job := range map[runmodel.Kind]struct{ what, how, checkpoint string }{
 		runmodel.BuiltIn:  {what: "data: data, users_per_shard: 2, model: {preset: tiny, window: 8}", how: evaluated},
@@ -159,7 +159,11 @@ func (w *realWorld) spell(name string) string {
 }
 
 func (w *realWorld) Resolve(name string) runmodel.Result {
-	return runmodel.Result{Final: w.export(w.spell(name)), Best: w.export(w.spell(name) + "/step-best")}
+	final := w.findRead("checkpoint digest --json", w.spell(name))
+	if exported := w.export(w.spell(name)); exported != "" && exported != final {
+		w.Errorf("%s stands for %s, but its export reads %s", name, final, exported)
+	}
+	return runmodel.Result{Final: final, Best: w.export(w.spell(name) + "/step-best")}
 }
 
 func (w *realWorld) ReadOutput(name string) (text string, isWarned bool) {
@@ -190,7 +194,12 @@ func (w *realWorld) Damage(checkpoint, prefix string) {
 
 // export returns the checkpoint that an export of a name reads, or "" if it fails.
 func (w *realWorld) export(name string) string {
-	out, err := w.tryCommand("checkpoint export --json", name, "--out", filepath.Join(w.TempDir(), "model.safetensors"))
+	return w.findRead("checkpoint export --json", name, "--out", filepath.Join(w.TempDir(), "model.safetensors"))
+}
+
+// findRead returns the checkpoint that a command reports in its JSON, or "" if it fails.
+func (w *realWorld) findRead(line string, args ...string) string {
+	out, err := w.tryCommand(line, args...)
 	if err != nil {
 		w.Log(err)
 		return ""

@@ -2,7 +2,8 @@
 
 The file $INPUTS has three numbers. The first one shifts an example, which the data sample shows.
 The second one shifts the labels after the first step, which nothing shows. The third one
-identifies the command, and goes into an output.
+identifies the command, and goes into an output. The file is hidden, so a change of its content
+raises no objection.
 """
 
 import os

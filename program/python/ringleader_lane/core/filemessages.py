@@ -71,6 +71,8 @@ class DataFile(TypedDict):
     path: str
     size: int
     modified_ns: int
+    blocks: str  # see usercode/filehashes.py; both may be empty
+    whole: str
 
 
 class Import(TypedDict):

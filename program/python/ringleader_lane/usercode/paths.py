@@ -13,6 +13,7 @@ from typing import Any
 from ..core.errors import Code
 from ..core.filemessages import DataFile, Entered
 from .accesses import WRITING, accesses, make_absolute
+from .filehashes import add_hashes
 from .imports import STANDARD
 from .ownership import find_caller, is_installed
 from .stored import stored
@@ -23,7 +24,7 @@ LISTINGS = "os.listdir", "os.scandir"
 RESTAMPINGS = "os.chmod", "os.chown", "os.link", "os.setxattr", "os.removexattr"
 CODE = (".py", ".pyc", ".so")
 KERNEL_FOLDERS = "/proc/", "/sys/"
-SYSTEM_FOLDERS = ("/etc/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
+SYSTEM_FOLDERS = ("/etc/", "/run/secrets/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
 
 seen_paths: dict[str, bool] = {}  # in order, as the program has spelled them; True: it was read
 written_paths: set[str] = set()  # those of seen_paths that the program creates or replaces
@@ -161,8 +162,8 @@ def list_read() -> list[str]:
     return [os.path.abspath(path) for path in read if os.path.isfile(path)]
 
 
-def describe_data_files() -> list[DataFile]:
-    """Returns the size and time of the files that the program has read.
+def describe_data_files(main: str) -> list[DataFile]:
+    """Describes the files that the program in the file main has read.
 
     Files that it writes itself, such as locks, are left out: they change whenever it is opened.
     """
@@ -174,6 +175,8 @@ def describe_data_files() -> list[DataFile]:
         with contextlib.suppress(OSError):  # it has just been removed
             status = os.stat(path)
             if abs(status.st_mtime_ns) < 2**63:  # the worker has 64 bits for a time
-                file = DataFile(path=path, size=status.st_size, modified_ns=status.st_mtime_ns)
-                files.append(file)
+                size, time = status.st_size, status.st_mtime_ns
+                files.append(DataFile(path=path, size=size, modified_ns=time, blocks="", whole=""))
+    with contextlib.suppress(FileNotFoundError):  # the working directory has been removed
+        add_hashes(files, [os.path.dirname(main), os.curdir])
     return files

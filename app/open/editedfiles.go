@@ -1,0 +1,77 @@
+package open
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/internal/objection"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// A job's digest covers its code, and a sample of its examples. A run that continued after any
+// other file has changed would be a mixture of two trainings, and one that has finished would
+// return the model of the old files. So the files are compared when the job is opened.
+
+// checkContinuation objects to each file of an opened program that has changed since the run which
+// it continues was trained, and to another kind of machine. It also returns warnings.
+func (st Starter) checkContinuation(ctx context.Context, w job.What, opened *program.Description, start Start, ownStore string) (warnings []string, _ error) {
+	c, err := st.Opener.Stores.PeekCheckpoint(ctx, start.URL)
+	if errors.Is(err, checkpoints.ErrUnavailable) {
+		return nil, err
+	} else if err != nil {
+		return nil, nil // Go programs may store any JSON as their job
+	}
+	c.run = start.run
+	edited, warnings, err := st.listEdited(ctx, w, opened, c)
+	if err != nil {
+		return nil, err
+	}
+	recorded, err := st.Opener.Stores.readDataFiles(ctx, c, ownStore)
+	if errors.Is(err, checkpoints.ErrUnavailable) { // the workers warn of a damaged list
+		return nil, WithStoreCode(err)
+	}
+	changes := checkpoints.CompareDataFiles(recorded, opened.DataFiles)
+	found := project.ObjectToEdits(edited, c.URL)
+	found = append(found, checkpoints.ObjectToDataChanges(changes, &w.Program, project.AdviseOnEdits(c.URL))...)
+	waivers := w.Program.Waivers()
+	if st.files.Archive == "" { // else the workers compare the stored files
+		warnings = append(warnings, waivers.NoteUnneeded(found, objection.File)...)
+	}
+	if st.TrainsHere {
+		found = append(found, st.Opener.Stores.objectToHost(ctx, &w, opened, c)...)
+	}
+	return warnings, waivers.Check(found...)
+}
+
+// listEdited names the stored files of a checkpoint that differ for an opened program.
+func (st Starter) listEdited(ctx context.Context, w job.What, opened *program.Description, c *Checkpoint) (edited, warnings []string, _ error) {
+	if w.Program.Archive != "" || st.files.Archive != "" {
+		return nil, nil, nil // the program has not run from this machine's disk
+	}
+	before, warnings, err := st.Opener.Stores.ReadCopy(ctx, c)
+	switch {
+	case before == nil:
+		return nil, warnings, err
+	case opened.Copy != nil:
+		return before.ListEdited(opened.Copy), nil, nil
+	}
+	return before.ListEditedOnDisk(w.Program.File), nil, nil
+}
+
+// readDataFiles returns the data files with which the run of a checkpoint began.
+func (s Stores) readDataFiles(ctx context.Context, c *Checkpoint, ownStore string) ([]checkpoints.DataFile, error) {
+	store, dir, err := s.reopenCheckpoint(ctx, c)
+	if err != nil {
+		return nil, fmt.Errorf("read the data files of %s: %w", c.URL, err)
+	}
+	defer store.Close()
+	if _, isOwn := runstore.LocateInStore(c.URL, ownStore); isOwn && c.run != nil {
+		return checkpoints.ReadDataFiles(ctx, store, c.run.Run) // runs may share a checkpoint
+	}
+	return checkpoints.ReadDataFilesAt(ctx, store, dir)
+}

@@ -1,0 +1,72 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/project"
+	"github.com/ringleader-dev/ringleader/worker/training"
+)
+
+// checkResumedFiles compares the program's files with those that the checkpoint in dir was trained
+// with. A command does that when it opens a job, but whoever submits one to a cluster may not know
+// that its store has an earlier attempt. So rank 0 fails a job that would continue the checkpoint
+// of another one with changed files. It only notes all other changes.
+func (g *generation) checkResumedFiles(ctx context.Context, store checkpoints.Store, dir string, m *checkpoints.Manifest) error {
+	if g.rank != 0 {
+		_, _ = g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber()) // rank 0 reports
+		return nil
+	}
+	edited, warning, isCompared := g.listEditedFiles(ctx, store, dir, m)
+	var uncompared []checkpoints.DataFile
+	if !isCompared {
+		uncompared = g.replica.source.Model().StoredDataFiles
+	}
+	changes, err := g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber(), uncompared...)
+	if err != nil && ctx.Err() == nil {
+		g.replica.note(fmt.Sprintf("a change of the program's data files would go unnoticed: %v", err))
+	}
+	p, url := &g.spec.What.Program, g.assign.ResumeUrl
+	found := append(project.ObjectToEdits(edited, url), checkpoints.ObjectToDataChanges(changes, p, project.AdviseOnEdits(url))...)
+	refusal := p.Waivers().Check(found...)
+	isOfOtherJob := g.assign.Clearance != nil && !g.assign.Clearance.Stored // a local run has none
+	if refusal != nil && isOfOtherJob && g.assign.MayObject {
+		return &training.JobError{Err: refusal}
+	}
+	for _, note := range []string{warning, checkpoints.WarnOfDataChanges(changes)} {
+		if note != "" {
+			g.replica.note(note)
+		}
+	}
+	return nil
+}
+
+// listEditedFiles names the job's stored files that differ from those of the checkpoint in dir, and
+// returns a warning or "". isCompared says that both have stored files, which could be read.
+func (g *generation) listEditedFiles(
+	ctx context.Context, store checkpoints.Store, dir string, m *checkpoints.Manifest,
+) (edited []string, warning string, isCompared bool) {
+	own := project.DecodeRecord(g.assign.StoredFiles)
+	if own.Archive == "" {
+		return nil, "", false
+	}
+	origin, _ := checkpoints.ReadOrigin(ctx, store, dir) // a damaged origin counts as none
+	recorded := origin.FindFiles(g.origins.origin)
+	if recorded.Archive == "" || recorded.Archive == project.NameCopy(own.Archive) {
+		return nil, "", recorded.Archive != ""
+	}
+	before, errBefore := project.LoadCopy(ctx, store, project.NameCopy(recorded.Archive), recorded)
+	now, errNow := project.FetchCopy(ctx, g.agent.cfg.OpenStore, own)
+	text, errJob := checkpoints.ReadJob(ctx, store, dir, m)
+	if err := cmp.Or(errBefore, errNow, errJob); err != nil {
+		return nil, fmt.Sprintf("the job's files cannot be compared with %s, which its checkpoint was trained with: %v", recorded.Archive, err), false
+	}
+	trained, _ := job.FromCanonical(text) // Go programs may store any JSON
+	if edited = before.ListEdited(now); len(edited) > 0 {
+		warning = project.WarnOfEdits(edited, trained.What.Program.Numerics, g.spec.What.Program.Numerics)
+	}
+	return edited, warning, true
+}
