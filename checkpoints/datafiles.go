@@ -16,8 +16,8 @@ type DataFile struct {
 	Path     string `json:"path"`
 	Size     int64  `json:"size"`
 	Modified int64  `json:"modified_ns"` // Unix time
-	// Hashes of some spread blocks, and of all bytes. Whole is empty if the blocks cover the file, or
-	// if the files are too large. Both are empty for hidden files, and before version 0.14.
+	// Hashes of some spread blocks, and of all bytes. Whole is empty if the blocks cover the file,
+	// or if the files are too large. Both are empty for hidden files, and before version 0.14.
 	Blocks string `json:"blocks,omitempty"`
 	Whole  string `json:"whole,omitempty"`
 }

@@ -33,7 +33,7 @@ func untrainedRun(t *testing.T) (data, store string) {
 	noError(t, err)
 	spec, err := job.Default("tiny")
 	noError(t, err)
-	spec.What.Data, spec.What.Steps = data, 10
+	spec.What.Data, spec.What.Steps = data, 1
 	m, err := opener.PinData(t.Context(), &spec)
 	noError(t, err)
 	values := make([]float32, m.Size())

@@ -49,8 +49,8 @@ func (r Resolver) ReadFirst(ctx context.Context, q Request, read func(store chec
 	return nil, WithStoreCode(fmt.Errorf("run %s: %w", q.Name, err))
 }
 
-// warnIfUnfinished warns a caller that reads the model of a store in which no job has ended. Without
-// an origin, the store does not tell.
+// warnIfUnfinished warns a caller that reads the model of a store in which no job has ended.
+// Without an origin, the store does not tell.
 func (n *Named) warnIfUnfinished(q Request) {
 	if q.Purpose == ToRead && n.IsStore && n.Run != nil && n.Run.Origin != nil && !n.Run.Newest().IsResult() {
 		warnf(q.Warn, "no run in %s has succeeded, so it stands for an unfinished one", n.Store.URL())

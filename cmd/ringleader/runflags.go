@@ -22,8 +22,9 @@ func prepareRuns(cmd *cobra.Command) {
 	}
 	var cluster clusterFlags
 	cluster.registerFlags(cmd)
+	// A command with these flags may run a program on a data set.
 	if cmd.Flags().Lookup("allow-programs") != nil && cmd.Flags().Lookup("data") != nil {
-		cli.AddWaiveFlag(cmd, &opener.Waivers, objection.OtherImport) // it runs a program on a data set
+		cli.AddWaiveFlag(cmd, &opener.Waivers, objection.OtherImport)
 	}
 	cli.PrepareFlags(cmd.Flags())
 	run := cmd.RunE

@@ -25,9 +25,10 @@ remembers those that are posted to /v1/actions.
 With --ranker, a ranking model sorts the items that the first model finds, or the
 candidates of the request. Without RUN, each request must have candidates.
 
-When a run has a newer checkpoint, the server switches to it. --data, RUN and
---ranker may be symbolic links, or files with a path or URL: when they change, the
-server switches data and models together. No request is lost.
+When a store has a newer result, the server switches to it. With RUN/step-last, it
+switches to each new checkpoint. --data, RUN and --ranker may be symbolic links, or
+files with a path or URL: when they change, the server switches data and models
+together. No request is lost.
 
 Other machines can reach the server only with --tls-cert, --tls-key and
 --password-file.`,

@@ -44,8 +44,8 @@ func (m *model) checkFinale(finale Finale) *Violation {
 	return nil
 }
 
-// checkDamagedWeights expects each name to stand for the newest intact checkpoint of its own run, and
-// to fail if there is none.
+// checkDamagedWeights expects each name to stand for the newest intact checkpoint of its own run,
+// and to fail if there is none.
 func (m *model) checkDamagedWeights(damaged ...string) *Violation {
 	for _, checkpoint := range damaged {
 		m.world.Damage(checkpoint, weightsFile)
