@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -210,14 +211,17 @@ def evaluate(params, config, step, outputs):
 	want(told, "neither how.checkpoint.best nor what.stop")
 }
 
-// TestForkInOrderedData: the history says which examples a fork skips or repeats.
+// TestForkInOrderedData: a fork that would skip or repeat examples objects. With a waiver, the
+// history names them.
 func TestForkInOrderedData(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	job, order := writeProgram(t, overfitting, "steps: 2", ""), "--set=what.program.shuffle=none"
 	source, _ := runLocal(t, job, order, "--stop-at", "1")
 	for size, want := range map[string]string{"4": "skips the examples 6 to 11", "1": "repeats the examples 3 to 5"} {
-		_, told, err := runProgram(t, "local", job, order, "--dir", t.TempDir(), "--resume", source, "--fork", "--set", "what.examples_per_shard="+size)
+		fork := []string{"local", job, order, "--dir", t.TempDir(), "--resume", source, "--fork", "--set", "what.examples_per_shard=" + size}
+		expectFailure(t, exitcode.Input, "the source has stopped before example 6", fork...)
+		_, told, err := runProgram(t, append(fork, "--set=what.program.waive=[fork-epochs]")...)
 		if err != nil || !strings.Contains(told, want) {
 			t.Errorf("%v; want %q in\n%s", err, want, told)
 		}
