@@ -72,7 +72,8 @@ func (n *Named) explainUnrecorded(ctx context.Context, c Checkpoint) (string, er
 	}
 	spec, _ := job.FromCanonical(text) // Go programs may store any JSON
 	steps, mayStopEarly := spec.What.KnownSteps(), spec.What.Stop != (job.Stop{})
-	if c.Step == 0 || int64(c.Step) >= steps || mayStopEarly {
+	hasStopped := !n.IsStore && int64(c.Step) == spec.How.StopAt
+	if c.Step == 0 || int64(c.Step) >= steps || mayStopEarly || hasStopped {
 		return "", nil
 	}
 	return fmt.Sprintf("it is unfinished, at step %d of %d", c.Step, steps), nil
