@@ -11,7 +11,6 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/recommender/model"
@@ -30,7 +29,7 @@ func (j Opening) chooseStart(ctx context.Context, w *job.What, m training.Traina
 	from, taken := w.Start.From, *w
 	taken.Start = earlier.Start
 	canTake := earlier.Start.State != "" && (w.Start.State == "" || w.Start.State == earlier.Start.State)
-	namesNoOther := from == "" || place.Of(earlier.Start.From).Within(place.Of(from))
+	namesNoOther := from == "" || runname.MayMean(from, earlier.Start.From)
 	if canTake && namesNoOther && !j.Forks && taken.Digest() == earlier.Digest() {
 		*w = taken
 		return nil, nil

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -80,13 +81,14 @@ func TestJobStandsForItsOwnCheckpoint(t *testing.T) {
 	submit := "job submit --wait " + file + " --key "
 	run(submit + "first --set how.stop_at=2 --set how.store=" + store)
 	half := run("checkpoint digest first")
-	started := run(submit + "started --start-from " + store)
+	expectFailure(t, exitcode.Input, "has not succeeded", append(strings.Fields(submit+"started --start-from "+store), ada.flags...)...)
+	started := run(submit + "started --start-from first")
 	run(submit + "second --resume first --set how.store=" + store)
 	if first, second := run("checkpoint digest first"), run("checkpoint digest second"); first != half || second == half {
 		t.Errorf("digests %s and %s; step 2 has %s", first, second, half)
 	}
 	for _, flag := range []string{"", " --open-on-worker"} {
-		if again := run(submit + "started --start-from " + store + flag); again != started {
+		if again := run(submit + "started --start-from first" + flag); again != started {
 			t.Errorf("the repetition of job %s is job %s", started, again)
 		}
 		j, err := ada.Get(t.Context(), run("job submit --wait --resume first "+file+flag))

@@ -151,7 +151,7 @@ func (k *keeper) fork() {
 // start begins with the weights of a run, which may be gone or have gone on when the job resumes.
 func (k *keeper) start() {
 	from, r := k.chooseRun(), k.newRun()
-	r.set = append(r.set, "what.start.from="+from.store)
+	r.set = append(r.set, "what.start.from="+from.store+"/step-last")
 	k.submitRun(r, "--set", "how.stop_at=2", "--wait")
 }
 

@@ -52,7 +52,7 @@ func TestKilledWithLostDisks(t *testing.T) {
 	}{
 		"job":        {0, nil},
 		"fork":       {2, []string{"--resume=s3://bucket/base", "--fork", "--set=what.optimizer.lr=0.5"}},
-		"start-from": {0, []string{"--start-from=s3://bucket/base"}},
+		"start-from": {0, []string{"--start-from=s3://bucket/base/step-last"}},
 	}) {
 		t.Run(name, func(t *testing.T) {
 			_, want := runLocal(t, file, c.flags...)

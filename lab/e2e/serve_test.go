@@ -168,7 +168,7 @@ func TestReloadUnderLoad(t *testing.T) {
 		t.Fatalf("checkpoints %v, %v; want those of steps 15 and 30", steps, err)
 	}
 	noError(t, os.CopyFS(filepath.Join(store, filepath.Base(steps[0])), os.DirFS(steps[0])))
-	url := startServer(t, "--checkpoint", store, "--data", data, "--reload", "20ms", "--deadline", "1m")
+	url := startServer(t, "--checkpoint", store+"/step-last", "--data", data, "--reload", "20ms", "--deadline", "1m")
 	var old, current atomic.Int64
 	var clients sync.WaitGroup
 	ctx, cancel := context.WithTimeout(t.Context(), limit)

@@ -49,7 +49,7 @@ func TestServedRanker(t *testing.T) {
 	noError(t, os.CopyFS(filepath.Join(store, filepath.Base(steps[0])), os.DirFS(steps[0])))
 	request, want := lastEvaluated(t, data, steps[1])
 	asOf := time.UnixMilli(request.TimeMS - 1).UTC().Format("2006-01-02T15:04:05.000Z07:00")
-	url := startServer(t, "--checkpoint", embeddings, "--ranker", store, "--data", data, "--as-of", asOf, "--towers-only", "--reload", "20ms", "--deadline", "1m")
+	url := startServer(t, "--checkpoint", embeddings, "--ranker", store+"/step-last", "--data", data, "--as-of", asOf, "--towers-only", "--reload", "20ms", "--deadline", "1m")
 	body, err := json.Marshal(request.body)
 	noError(t, err)
 	first := rankPage(t, url, string(body))
