@@ -1928,6 +1928,8 @@ type Prepared struct {
 	Corrections     string       `protobuf:"bytes,170,opt,name=corrections,proto3" json:"corrections,omitempty"`                                // what.program.corrections
 	OpenedIn        string       `protobuf:"bytes,180,opt,name=opened_in,json=openedIn,proto3" json:"opened_in,omitempty"`                      // with pin: as in StoredFiles
 	RelativePaths   string       `protobuf:"bytes,181,opt,name=relative_paths,json=relativePaths,proto3" json:"relative_paths,omitempty"`       // with pin: as in StoredFiles
+	DataVersion     int32        `protobuf:"varint,190,opt,name=data_version,json=dataVersion,proto3" json:"data_version,omitempty"`            // what.data_version
+	Encoding        string       `protobuf:"bytes,191,opt,name=encoding,proto3" json:"encoding,omitempty"`                                      // what.ranker.encoding
 	Objections      string       `protobuf:"bytes,200,opt,name=objections,proto3" json:"objections,omitempty"`                                  // with error: as in Detail
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -2148,6 +2150,20 @@ func (x *Prepared) GetOpenedIn() string {
 func (x *Prepared) GetRelativePaths() string {
 	if x != nil {
 		return x.RelativePaths
+	}
+	return ""
+}
+
+func (x *Prepared) GetDataVersion() int32 {
+	if x != nil {
+		return x.DataVersion
+	}
+	return 0
+}
+
+func (x *Prepared) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
 	}
 	return ""
 }
@@ -3887,7 +3903,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1e\n" +
 	"\n" +
 	"objections\x18\x04 \x01(\tR\n" +
-	"objections\"\xf3\x06\n" +
+	"objections\"\xb4\a\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3924,7 +3940,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12!\n" +
 	"\vcorrections\x18\xaa\x01 \x01(\tR\vcorrections\x12\x1c\n" +
 	"\topened_in\x18\xb4\x01 \x01(\tR\bopenedIn\x12&\n" +
-	"\x0erelative_paths\x18\xb5\x01 \x01(\tR\rrelativePaths\x12\x1f\n" +
+	"\x0erelative_paths\x18\xb5\x01 \x01(\tR\rrelativePaths\x12\"\n" +
+	"\fdata_version\x18\xbe\x01 \x01(\x05R\vdataVersion\x12\x1b\n" +
+	"\bencoding\x18\xbf\x01 \x01(\tR\bencoding\x12\x1f\n" +
 	"\n" +
 	"objections\x18\xc8\x01 \x01(\tR\n" +
 	"objections\"\xbc\x06\n" +
