@@ -128,7 +128,6 @@ func (s *site) listWaysIn() map[string]func(name string) (string, error) {
 	return map[string]func(string) (string, error){
 		"digest":        command("checkpoint digest"),
 		"show":          command("checkpoint show --json"),
-		"export":        command("checkpoint export --json --out " + filepath.Join(s.TempDir(), "model.safetensors")),
 		"compare":       command("runs compare --json=-"),
 		"submit":        submit("--start-from="),
 		"job file":      submit("--set=what.start.from="),
@@ -136,6 +135,9 @@ func (s *site) listWaysIn() map[string]func(name string) (string, error) {
 		"HTTP":          func(name string) (string, error) { return post(fmt.Sprintf(`, "start": {"from": %q}`, name), "") },
 		"HTTP fork":     func(name string) (string, error) { return post("", fmt.Sprintf(`, "resume": %q, "fork": true`, name)) },
 		"Python":        s.askPython,
+		"export": func(name string) (string, error) {
+			return s.tryCommand("checkpoint export --json --out", filepath.Join(s.TempDir(), "model.safetensors"), name)
+		},
 		"local": func(name string) (string, error) {
 			dir := s.TempDir()
 			_, err := s.tryCommand("local job.yaml --lanes 1 --set what.steps=1 --dir", dir, "--start-from", name)
