@@ -15,7 +15,7 @@ func (g *generation) wantsCheckpoint() bool {
 		return false
 	}
 	if g.rank == 0 && g.spec.How.StoresStep(int64(next)) {
-		if !g.ranking.ranksStep(next) && g.saver.Busy() {
+		if !g.ranking.needsCheckpoint(next) && g.saver.Busy() {
 			g.saver.ReportSkipped(next, saver.ErrBusy)
 			return false
 		}

@@ -20,7 +20,7 @@ func (g *generation) saveCheckpoint(ctx context.Context) error {
 		return err
 	}
 	step, save := g.replica.StateStep(), g.saver.SavePending
-	if g.ranking.ranksStep(step) {
+	if g.ranking.needsCheckpoint(step) {
 		if hasRoom, err := g.awaitRoom(ctx, step); !hasRoom {
 			return err
 		}

@@ -9,8 +9,9 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
-// The checkpoint of a step that keep_best ranks is skipped only if the store fails. Its copy of the
-// state waits in the queue for the checkpoints before it, and outlives its generation.
+// The checkpoint of a step that keep_best ranks, or that keep_every keeps, is skipped only if the
+// store fails. Its copy of the state waits in the queue for the checkpoints before it, and outlives
+// its generation.
 
 // Two copies always may wait. More do so only while the store is silent, within these bounds.
 const (
@@ -43,7 +44,7 @@ func (s *Saver) FindRoom(step ringleader.Step, parameters int) (hasRoom, isSkipp
 	return (isTroubled || s.measureSilence() > silentAfter) && n < maxRanked && (n+1)*parameters <= maxRankedParameters, false
 }
 
-// SaveRanked is SavePending for a step that keep_best ranks. await may be called several times.
+// SaveRanked is SavePending for such a step. await may be called several times.
 func (s *Saver) SaveRanked(step ringleader.Step, digest ringleader.Digest, await func() (*checkpoints.State, error)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
