@@ -18,9 +18,15 @@ const (
 	EvaluatedAnnotations Corrections = "annotations"
 	// SetupSeed applies the seed of Lightning again before the hook setup, as its DDP does.
 	SetupSeed Corrections = "setup_seed"
+	// WorldSize gives a trainer's code what.program.nproc for the variable WORLD_SIZE and for the
+	// other ways to ask that would say 1.
+	WorldSize Corrections = "world_size"
+	// Namesakes calls a callback of the user's whose class is named like one of its library's that
+	// the job leaves out.
+	Namesakes Corrections = "namesakes"
 
 	// AllCorrections are those that this release knows.
-	AllCorrections = EvaluatedAnnotations + " " + SetupSeed
+	AllCorrections = EvaluatedAnnotations + " " + SetupSeed + " " + WorldSize + " " + Namesakes
 )
 
 // Has reports whether c includes one correction.

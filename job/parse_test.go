@@ -279,6 +279,9 @@ func TestFieldsHaveNames(t *testing.T) {
 	walk = func(typ reflect.Type, path string) {
 		for i := range typ.NumField() {
 			f := typ.Field(i)
+			if !f.IsExported() {
+				continue
+			}
 			y := f.Tag.Get("yaml")
 			j, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 			if y == "" || y != j {

@@ -126,7 +126,7 @@ func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, s
 			return make([]training.Added, present), err
 		}
 		if hasReleased { // the gang repeats the step
-			return make([]training.Added, present), &Error{err.Error(), true}
+			return make([]training.Added, present), &Error{Text: err.Error(), Local: true}
 		}
 		g.diedIn = &shards[present].Shard
 		return nil, training.ErrOneByOne

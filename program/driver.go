@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
@@ -37,6 +38,7 @@ type DriverOptions struct {
 type Driver struct {
 	cmd      *exec.Cmd
 	file     string
+	program  job.Program
 	requests *os.File
 	answers  *os.File
 	decoder  *json.Decoder
@@ -66,7 +68,7 @@ const endLimit = 10 * time.Second
 
 // StartDriver starts the file. It is killed soon after ctx ends. The caller closes the driver.
 func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
-	d := &Driver{file: filepath.Base(o.Program.File)}
+	d := &Driver{file: filepath.Base(o.Program.File), program: o.Program}
 	var given [3]*os.File // the archive, and the other ends of the pipes
 	defer func() {
 		for _, f := range given {
@@ -107,7 +109,7 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	p := &o.Program
 	return d, json.NewEncoder(d.requests).Encode(map[string]any{
 		"file": p.File, "source": p.Source, "config": p.Config, "script": p.Script, "project": p.Project,
-		"nproc": p.Processes, "waive": append([]string{}, p.Waive.List()...), "resumes": o.Resumes,
+		"nproc": p.Processes, "waive": append([]string{}, p.TrainerWaivers().List()...), "resumes": o.Resumes,
 		"corrections": p.Corrections, "module": p.Module,
 	})
 }
@@ -115,8 +117,9 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 // driverMessage is what a script says.
 type driverMessage struct {
 	Derived
-	Load  *ringleader.Step // whose state it wants
-	Error string
+	Load       *ringleader.Step // whose state it wants
+	Error      string
+	Objections []objection.Objection // that have caused Error
 }
 
 // receive reads the next message. If the process has ended instead, the error says how.
@@ -125,7 +128,7 @@ func (d *Driver) receive() (m driverMessage, err error) {
 		return m, cmp.Or(d.wait(), io.EOF)
 	}
 	if m.Error != "" {
-		return m, &Error{Text: m.Error}
+		return m, addWaivers(&Error{Text: m.Error, objections: m.Objections}, &d.program)
 	}
 	return m, nil
 }
@@ -152,9 +155,11 @@ func (d *Driver) Derive() (Derived, error) {
 
 // Result has the checkpoints of a job that has ended.
 type Result struct {
-	Last   ringleader.Step   `json:"last"`
-	Best   []ringleader.Step `json:"best,omitempty"`   // the best one first
-	Scores []float64         `json:"scores,omitempty"` // of those
+	Last    ringleader.Step   `json:"last"`
+	Best    []ringleader.Step `json:"best,omitempty"`    // the best one first
+	Scores  []float64         `json:"scores,omitempty"`  // of those
+	Kept    []ringleader.Step `json:"kept,omitempty"`    // by how.checkpoint.keep_every
+	Outputs string            `json:"outputs,omitempty"` // a folder: see FetchHookFiles
 
 	Load func(ringleader.Step) (*checkpoints.State, error) `json:"-"`
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
@@ -13,9 +14,14 @@ type Error struct {
 	// Local: another machine may not have the error. It comes from a missing module or file, from
 	// too little memory, or from a process that died.
 	Local bool
+
+	objections []objection.Objection // that Python has named as the cause
+	cause      error                 // the *objection.Error of the unwaived ones; may be nil
 }
 
 func (e *Error) Error() string { return e.Text }
+
+func (e *Error) Unwrap() error { return e.cause }
 
 // awayError is an *Error of a data set that cannot reach its data for now. The job waits.
 type awayError struct{ cause *Error }
@@ -39,7 +45,7 @@ func convertFailure(err error) error {
 	if !ok {
 		return err
 	}
-	cause := &Error{failure.Text, failure.Local}
+	cause := &Error{Text: failure.Text, Local: failure.Local, objections: failure.Objections}
 	switch {
 	case failure.Away:
 		return awayError{cause}

@@ -117,11 +117,7 @@ func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []
 	if err != nil {
 		call.dropFiles(errFailed, call.order...)
 	} else if use := p.options.UseStore; use != nil {
-		run := 0
-		if p.options.RunNumber != nil {
-			run = p.options.RunNumber()
-		}
-		if kept := call.keepFiles(ctx, use, run); kept != "" {
+		if kept := call.keepFiles(ctx, use, p.findRunNumber()); kept != "" {
 			e.Text += "; " + kept
 		}
 	}
@@ -136,7 +132,21 @@ func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []
 		}
 	}
 	p.noteDropped(false)
+	// A later evaluation may still write the files, or replace them.
+	if err == nil && p.options.Objects != nil && p.options.Objects() && training.StepOf(ctx) == p.steps {
+		if left := p.options.What.Program.Waivers().Check(call.listObjections()...); left != nil {
+			err = &Error{Text: p.options.redactor.Hide(left.Error())}
+		}
+	}
 	return e, err
+}
+
+// findRunNumber returns the number of the job's run in its store, or 0 if that is unknown.
+func (p *Program) findRunNumber() int {
+	if p.options.RunNumber == nil {
+		return 0
+	}
+	return p.options.RunNumber()
 }
 
 // noteDropped names the files that the program has written, and that the job does not keep.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
@@ -18,20 +18,16 @@ type site struct {
 	Note  string // for the user, unless the call is measured; may be empty
 }
 
-// ChangesLoss reports whether a note says that a job trains a different loss than its script would
-// under torchrun.
-func ChangesLoss(note string) bool {
-	return strings.Contains(note, "so the job trains a different loss than")
-}
-
-// settleSites adds the notes about the sites that the inspection has found to d. Later forks then
-// warn only about other sites.
+// settleSites adds the notes and objections about the sites that the inspection has found to d.
+// Later forks then warn only about other sites.
 func (l loader) settleSites(ctx context.Context, sites []site, shards []pyproc.ShardRequest, d *Description) error {
 	if len(sites) == 0 {
 		return nil
 	}
 	if l.options.Advise {
-		for _, note := range l.measureSites(ctx, sites, shards[0]) {
+		notes, objections := l.measureSites(ctx, sites, shards[0])
+		d.Objections = append(d.Objections, objections...)
+		for _, note := range notes {
 			d.Notes = append(d.Notes, filepath.Base(l.options.What.Program.File)+": "+note)
 		}
 	}
@@ -42,18 +38,20 @@ func (l loader) settleSites(ctx context.Context, sites []site, shards []pyproc.S
 	return l.call(ctx, request, nil)
 }
 
-// measureSites returns notes. The trainer gets values that no real process would send, so it may
-// crash or hang. That refuses nothing, and leaves the sites unmeasured.
-func (l loader) measureSites(ctx context.Context, sites []site, shard pyproc.ShardRequest) []string {
-	var answer struct{ Notes, Measured []string }
+// measureSites gives the trainer values that no real process would send, so it may crash or hang.
+// That refuses nothing, and leaves the sites unmeasured.
+func (l loader) measureSites(ctx context.Context, sites []site, shard pyproc.ShardRequest) (notes []string, _ []objection.Objection) {
+	var answer struct {
+		Measured   []string
+		Objections []objection.Objection
+	}
 	if fork, err := l.fork(); err == nil {
 		_ = callOnce(ctx, fork, pyproc.MeasureRequest(shard), &answer, l.options.openTimeout())
 	}
-	notes := answer.Notes
 	for _, s := range sites {
 		if s.Note != "" && !slices.Contains(answer.Measured, s.Stack) && !slices.Contains(notes, s.Note) {
 			notes = append(notes, s.Note)
 		}
 	}
-	return notes
+	return notes, answer.Objections
 }

@@ -22,6 +22,14 @@ import (
 func (k *keeper) makeUpdate(ctx context.Context, u training.Update, request pyproc.UpdateRequest) (answer published, err error) {
 	defer k.dropCopy()
 	ctx = context.WithoutCancel(ctx)
+	if err := k.raiseObjections(); err != nil {
+		return published{isUndone: true}, err
+	}
+	defer func() {
+		if err == nil {
+			err = k.takeObjections(ctx, u, &answer)
+		}
+	}()
 	var coming struct{ Validates bool }
 	if p := k.source.program; p.Trainer && p.Evaluates && u.Await != nil {
 		if err := k.change(ctx, pyproc.ForeseeRequest{Step: request.Step}, &coming); err != nil {
@@ -45,6 +53,37 @@ func (k *keeper) makeUpdate(ctx context.Context, u training.Update, request pypr
 		answer.isUndone = true
 	}
 	return answer, err
+}
+
+// takeObjections leaves the objections to an update for the next one. The last update has none
+// after it, so they undo it. It is checked, and thus has a copy of the state.
+func (k *keeper) takeObjections(ctx context.Context, u training.Update, answer *published) error {
+	if u.Rehearsal {
+		return nil
+	}
+	k.objections = append(k.objections, answer.Objections...)
+	if u.Step+1 != k.source.program.steps || k.safe == nil {
+		return nil
+	}
+	if err := k.keepHookFiles(ctx); err != nil {
+		return err
+	}
+	err := k.raiseObjections()
+	if err != nil {
+		if lost := k.renewProcess(ctx); lost != nil {
+			return lost
+		}
+		answer.isUndone = true
+	}
+	return err
+}
+
+func (k *keeper) raiseObjections() error {
+	err := k.source.program.judgeLate(k.objections...)
+	if err == nil {
+		k.objections = nil
+	}
+	return err
 }
 
 // applyUpdate makes an update, and repeats it if the step is checked.

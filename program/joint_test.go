@@ -143,8 +143,8 @@ func TestJointLoss(t *testing.T) {
 		o.Advise = true
 		p, err := s.open(t, o)
 		noError(t, err)
-		if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, "joint_loss seems to return the mean") {
-			t.Errorf("notes %q; want one about the mean", notes)
+		if err := p.CheckObjections(); err == nil || !strings.Contains(err.Error(), "joint_loss returns the mean") {
+			t.Errorf("%v with the notes %q; want an objection to the mean", err, p.Notes)
 		}
 	})
 }

@@ -169,7 +169,7 @@ func (l *Lane) judgeAttempt(ctx context.Context, err error, shard pyproc.ShardRe
 		return true, nil
 	}
 	if !errors.As(err, new(*Error)) {
-		err = &Error{err.Error(), true}
+		err = &Error{Text: err.Error(), Local: true}
 	}
 	return false, fmt.Errorf("%w (%d attempts)", err, a.number)
 }

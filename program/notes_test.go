@@ -17,7 +17,8 @@ import (
 	"github.com/ringleader-dev/ringleader/job/project"
 )
 
-// TestNotesOfPyTorch: what a plain loop would learn from, and a job drops, is named.
+// TestNotesOfPyTorch: what a plain loop would learn from, and a job drops, is named. Objections
+// are in brackets.
 func TestNotesOfPyTorch(t *testing.T) {
 	s := newStudio(t, pythontest.Torch(t))
 	const withModel = "plain = model\ndef model(config):\n    m = plain(config)\n    %\n    return m\n"
@@ -28,6 +29,8 @@ func TestNotesOfPyTorch(t *testing.T) {
 	softmax := "nn.functional.cross_entropy(model[0](batch) @ model[0](batch).T / 9 + 0 * model(batch), torch.arange(len(batch))"
 	for _, c := range []struct{ code, want string }{
 		{"", ""},
+		{fill(withModel, "m.tied = m[0].weight.detach().T") + fill(withLoss, "inner(model, batch + batch @ model.tied @ model.tied.T)"), "[view:model.tied]"},
+		{"outside = nn.Linear(1, 1).eval()\n" + fill(withLoss, "outside(inner(model, batch)[None])[0]"), "gives a gradient to outside.bias"},
 		{"def update(model, parts, step):\n    if step % 2: parts[0].step()", "update leaves a gradient unused"},
 		{"def update(model, parts, step):\n    parts[0].step() if step % 2 else model.zero_grad()", ""},
 		{twoOptimizers + "def update(model, parts, step):\n    for o in parts[step % 2:]: o.step()", "update leaves a gradient unused"},
@@ -40,13 +43,13 @@ func TestNotesOfPyTorch(t *testing.T) {
 		{fill(withModel, "m.table = m[2].bias.detach().numpy()"), "model.table shares its memory with 2.bias"},
 		{fill(withModel, "nn.utils.spectral_norm(m[0])"), ""},
 		{fill(withModel, "m.tied = m[0].weight; m.first = m[0].weight.detach().clone()"), ""},
-		{"outside = nn.Linear(1, 1)\n" + fill(withLoss, "outside(inner(model, batch)[None])[0]"), "gives a gradient to outside.bias and 1 more"},
+		{"outside = nn.Linear(1, 1)\n" + fill(withLoss, "outside(inner(model, batch)[None])[0]"), "[parameter:outside.bias]"},
 		{"outside = nn.Linear(1, 1).requires_grad_(False)\n" + fill(withLoss, "inner(model, batch.requires_grad_()) * outside.weight.sum()"), ""},
 		{"late = [nn.Linear(1, 1, bias=False)]\ninner = loss\nloss = lambda m, x, step: (late[0] if step > 5 else abs)(inner(m, x)[None])[0]",
-			"gives a gradient to late[0].weight"},
-		{fill(withLoss, softmax+")"), "seems to return the mean"},
+			"[parameter:late[0].weight]"},
+		{fill(withLoss, softmax+")"), "[mean-loss]"},
 		{fill(withLoss, softmax+", reduction='sum')"), "sees only its shard"},
-		{fill(withLoss, softmax+") # large"), "seems to return the mean"},
+		{fill(withLoss, softmax+") # large"), "[mean-loss]"},
 		{fill(withLoss, softmax+", reduction='sum') # large"), ""},
 	} {
 		o := s.recipeOptions(readProgram(t, "base") + c.code)
@@ -60,6 +63,9 @@ func TestNotesOfPyTorch(t *testing.T) {
 		if strings.Contains(c.code, "def update") {
 			_, err = newTrainer(t, p, 1).trainTo(t, 3)
 			noError(t, err)
+		}
+		for _, o := range p.Objections {
+			notes = append(notes, "["+o.Name+"]")
 		}
 		if notes = slices.Compact(append(notes, p.Notes...)); len(notes) != min(len(c.want), 1) || !strings.Contains(strings.Join(notes, ""), c.want) {
 			t.Errorf("%s\nnotes %q; want %q", c.code, notes, c.want)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -28,9 +29,14 @@ type outputCall struct {
 	before    fileStamps // of the folder outputs in the working directory
 	beforeErr error
 
-	files map[string]outputFile // by name
-	order []string              // in which they count towards the limits
-	notes []string
+	files  map[string]outputFile // by name
+	order  []string              // in which they count towards the limits
+	notes  []string
+	unread []string // why whole folders are not kept
+
+	isShared   bool  // other workers may be storing outputs too
+	storeErr   error // of keepFiles
+	hasTrimmed bool  // keepFiles has removed older outputs
 
 	mu      sync.Mutex         // of dropped
 	dropped map[error][]string // names by reason
@@ -56,14 +62,15 @@ func skipNothing(string) bool { return false }
 // beginCall prepares a call of evaluate. The caller calls findWritten when evaluate has returned,
 // and then close.
 func (f *folders) beginCall() *outputCall {
-	c := &outputCall{
-		folders: f, folder: fmt.Sprint(callPrefix, f.calls.Add(1)),
-		files: map[string]outputFile{}, dropped: map[error][]string{},
-	}
+	c := f.newCall(fmt.Sprint(callPrefix, f.calls.Add(1)))
 	if f.work != nil {
 		c.before, c.beforeErr = scanFolder(f.work, outputs.Dir, isBytecode)
 	}
 	return c
+}
+
+func (f *folders) newCall(folder string) *outputCall {
+	return &outputCall{folders: f, folder: folder, files: map[string]outputFile{}, dropped: map[error][]string{}}
 }
 
 // path returns the value of evaluate's parameter outputs.
@@ -79,7 +86,7 @@ func (c *outputCall) findWritten() {
 	f := c.folders
 	given, err := scanFolder(f.own, c.folder, skipNothing)
 	if err != nil {
-		c.notes = append(c.notes, "the folder of outputs is not kept: "+err.Error())
+		c.dropFolder("the folder of outputs", err)
 	}
 	c.addFiles(f.own, c.folder, given, given.listChanged(nil))
 	if f.work == nil {
@@ -95,7 +102,7 @@ func (c *outputCall) findWritten() {
 			"want a parameter outputs of evaluate, which is a folder that the job keeps, or what.program.project")
 	case !f.hasProject:
 	case err != nil:
-		c.notes = append(c.notes, "the project's folder outputs is not kept: "+err.Error())
+		c.dropFolder("the project's folder outputs", err)
 	default:
 		c.addFiles(f.work, outputs.Dir, now, changed)
 		f.markKnown(now, changed)
@@ -125,6 +132,10 @@ func (c *outputCall) dropFiles(reason error, names ...string) {
 	if len(names) > 0 {
 		c.dropped[reason] = append(c.dropped[reason], names...)
 	}
+}
+
+func (c *outputCall) dropFolder(folder string, reason error) {
+	c.unread = append(c.unread, folder+" is not kept: "+reason.Error())
 }
 
 // chooseFiles returns the files that fit into the limits, and drops the others.
@@ -163,7 +174,9 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser, run int)
 	var done sync.Map // by name: nil, or the reason to drop the file
 	var removed []string
 	err := useStore(ctx, func(ctx context.Context, store checkpoints.Store) error {
-		outputs.Sweep(ctx, store)
+		if !c.isShared {
+			outputs.Sweep(ctx, store)
+		}
 		origins, err := outputs.ReadOrigins(ctx, store)
 		if err != nil {
 			return err
@@ -199,6 +212,7 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser, run int)
 		}
 		return cmp.Or(err, update.Finish(ctx, sizes, removed))
 	})
+	c.storeErr, c.hasTrimmed = err, len(removed) > 0
 	kept, size := 0, int64(0)
 	for _, name := range chosen {
 		switch reason, found := done.Load(name); {
@@ -238,10 +252,25 @@ func (f outputFile) putFile(ctx context.Context, store checkpoints.Store, name s
 
 // listNotes returns what the user should know about the files that are not kept.
 func (c *outputCall) listNotes() []string {
-	notes := slices.Clone(c.notes)
+	return slices.Concat(c.notes, c.explainDropped(func(error) bool { return true }))
+}
+
+// listObjections returns an objection if the content of a file is lost. A link or a pipe has none.
+func (c *outputCall) listObjections() []objection.Objection {
+	reasons := c.explainDropped(func(reason error) bool { return reason != errNotRegular && reason != errFailed })
+	if len(reasons) == 0 {
+		return nil
+	}
+	return []objection.Objection{objection.LostOutputs.Object(strings.Join(reasons, "; "), "correct that, or write them to a path of your own")}
+}
+
+func (c *outputCall) explainDropped(counts func(reason error) bool) []string {
+	texts := slices.Clone(c.unread)
 	byText := func(a, b error) int { return strings.Compare(a.Error(), b.Error()) }
 	for _, reason := range slices.SortedFunc(maps.Keys(c.dropped), byText) {
-		notes = append(notes, fmt.Sprintf("outputs that are not kept: %s: %v", printable.QuoteNames(c.dropped[reason]), reason))
+		if counts(reason) {
+			texts = append(texts, fmt.Sprintf("outputs that are not kept: %s: %v", printable.QuoteNames(c.dropped[reason]), reason))
+		}
 	}
-	return notes
+	return texts
 }

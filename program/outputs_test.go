@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -209,5 +210,24 @@ func TestChangingOutputIsNotStored(t *testing.T) {
 	}
 	if reason, err := (outputFile{root, "a", files["a"]}).putFile(t.Context(), mem.New(), "a"); reason != errChanging || err != nil {
 		t.Errorf("put: %v, %v; want the reason %v", reason, err, errChanging)
+	}
+}
+
+// TestLostOutputsFailTheLastEvaluation: unless they are waived, or an earlier version has begun the
+// run.
+func TestLostOutputsFailTheLastEvaluation(t *testing.T) {
+	for _, c := range []struct {
+		waive          job.Patterns
+		objects, fails bool
+	}{{"", true, true}, {"lost-outputs", true, false}, {"", false, false}} {
+		o := optionsForOutputs(t, "def evaluate(params, config, outputs):\n    (outputs / 'a\\tb').write_text('x')\n    return {}")
+		o.What.Program.Waive, o.Objects = c.waive, func() bool { return c.objects }
+		w := openWriting(t, o)
+		last := int(w.program.steps)
+		for step, fails := range map[int]bool{last - 1: false, last: c.fails} {
+			if text := w.evaluateAt(step); strings.Contains(text, "objection lost-outputs") != fails || !strings.Contains(text, "not kept") {
+				t.Errorf("%+v, step %d: %s", c, step, text)
+			}
+		}
 	}
 }

@@ -412,7 +412,7 @@ func TestProgramIsToBlame(t *testing.T) {
 		step    ringleader.Step
 		toBlame bool
 	}{{6, false}, {7, false}, {7, false}, {7, false}, {7, true}, {8, false}} {
-		if err := s.explainFailure(&Error{"exit status 1", true}, c.step, 1); training.IsJobError(err) != c.toBlame {
+		if err := s.explainFailure(&Error{Text: "exit status 1", Local: true}, c.step, 1); training.IsJobError(err) != c.toBlame {
 			t.Errorf("failure %d, at step %d: %v is the job's error: %v, want %v", i, c.step, err, !c.toBlame, c.toBlame)
 		}
 	}

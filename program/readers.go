@@ -100,7 +100,7 @@ func (r *readers) awaitStream(ctx context.Context, step ringleader.Step, s ringl
 		case b.err == nil || !b.hasDied || errors.As(b.err, new(awayError)) || r.program.stepTimeout().IsExceededBy(time.Since(began)):
 			return b, b.err
 		case attempt == maxAttempts:
-			return nil, fmt.Errorf("%w (%d attempts)", &Error{b.err.Error(), true}, attempt)
+			return nil, fmt.Errorf("%w (%d attempts)", &Error{Text: b.err.Error(), Local: true}, attempt)
 		}
 	}
 }

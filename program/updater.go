@@ -124,7 +124,7 @@ func (u *updater) load(ctx context.Context) error {
 		u.followRefusal("the optimizer's update", answer.Declined)
 	case answer.Hash != u.hash:
 		u.isLost.Store(true) // the host's copy may be the damaged one
-		return u.endProcess(&Error{"the parameters or moments changed on their way to the GPU", true})
+		return u.endProcess(&Error{Text: "the parameters or moments changed on their way to the GPU", Local: true})
 	default:
 		u.isLoaded = true
 	}

@@ -33,19 +33,19 @@ func (h History) ChooseCorrections(ctx context.Context, stores Stores, p job.Pro
 			chosen = chosen.Without(job.SetupSeed)
 		}
 	}
-	if i := slices.IndexFunc(h.Predecessors, isSame); i >= 0 {
-		return h.Predecessors[i].Corrections, nil
+	if i := slices.IndexFunc(h.Predecessors, func(was job.What) bool { return isSame(was.Program) }); i >= 0 {
+		return h.Predecessors[i].Program.Corrections, nil
 	}
 	return chosen, nil
 }
 
-// listPrograms returns the programs of the runs in the directory and in the store.
-func (s *situation) listPrograms() (programs []job.Program) {
+// listJobs returns the jobs of the runs in the directory and in the store.
+func (s *situation) listJobs() (jobs []job.What) {
 	if s.Attempt != nil {
-		programs = append(programs, s.Attempt.What.Program)
+		jobs = append(jobs, s.Attempt.What)
 	}
 	for _, c := range s.stored {
-		programs = append(programs, c.what.Program)
+		jobs = append(jobs, c.what)
 	}
-	return programs
+	return jobs
 }

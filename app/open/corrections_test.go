@@ -10,7 +10,7 @@ import (
 
 func TestAProgramKeepsItsCorrections(t *testing.T) {
 	fresh := job.Program{Source: "text", Config: `{"rate":1}`}
-	earlier := []job.Program{{Source: fresh.Source, Config: fresh.Config, Corrections: job.SetupSeed}}
+	earlier := []job.What{{Program: job.Program{Source: fresh.Source, Config: fresh.Config, Corrections: job.SetupSeed}}}
 	retuned := job.Program{Source: fresh.Source, Config: `{"rate":2}`}
 	for name, c := range map[string]struct {
 		history  History
@@ -33,8 +33,9 @@ func TestAProgramKeepsItsCorrections(t *testing.T) {
 }
 
 func TestAnEditedForkSplitsLikeItsSource(t *testing.T) {
+	others := job.AllCorrections.Without(job.SetupSeed)
 	for recorded, expected := range map[job.Corrections]job.Corrections{
-		"": job.EvaluatedAnnotations, job.EvaluatedAnnotations: job.EvaluatedAnnotations, job.SetupSeed: job.AllCorrections,
+		"": others, job.EvaluatedAnnotations: others, job.SetupSeed: job.AllCorrections,
 	} {
 		spec, err := job.Parse([]byte("what: {program: {file: train.py, source: first}, steps: 4}"), "/programs")
 		noError(t, err)

@@ -107,7 +107,7 @@ func ReadJob(path string, set []string) (spec job.Spec, notes []string, err erro
 	if err != nil {
 		return job.Spec{}, nil, err
 	}
-	if spec, notes, err = job.ParseWithNotes(text, dir, set...); err == nil {
+	if spec, notes, err = job.ParseForOpening(text, dir, set...); err == nil {
 		err = readSource(&spec)
 	} else if filepath.Ext(path) == ".py" {
 		err = fmt.Errorf("want YAML or JSON, not Python. If it defines dataset, model and loss, make a job file with "+

@@ -38,9 +38,9 @@ type History struct {
 	// what.start, whose source may be gone.
 	Resumed string
 	Forks   bool // the job may differ from Resumed
-	// Predecessors are the programs of earlier runs that the job may continue or repeat. The same
-	// program keeps its what.program.corrections.
-	Predecessors []job.Program
+	// Predecessors are the earlier runs that the job may continue or repeat. The same program keeps
+	// its what.program.corrections, and the defaults that it had.
+	Predecessors []job.What
 
 	// ownStore is the job's store, if any. As a name, it means the run with the highest step even
 	// if an earlier run has completed.

@@ -56,6 +56,11 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 	if options.What.Program.Corrections, err = j.ChooseCorrections(ctx, j.Opener.Stores, w.Program, j.Resumed); err != nil {
 		return nil, err
 	}
+	open, err := j.findOpenSettings(ctx, j.Opener.Stores, spec)
+	if err != nil {
+		return nil, err
+	}
+	options.OffersOptimizer = open.Optimizer
 	origin, step, err := j.openOrigin(ctx, w)
 	if err != nil {
 		return nil, fmt.Errorf("--resume %s: %w", j.Resumed, err)
@@ -86,6 +91,9 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 	}
 	defer release()
 	p.Notes = append(p.Notes, unshown...)
+	if err := j.settleProgram(spec, p, open); err != nil {
+		return nil, exitcode.With(exitcode.Input, err)
+	}
 	if err := p.CheckSchedule(w, step); err != nil && j.Forks {
 		return nil, exitcode.With(exitcode.Input, err)
 	}

@@ -27,8 +27,8 @@ import (
 type Starter struct {
 	Opener Opener
 	JobOptions
-	// Predecessors adds to the earlier programs that the job's directory and store show.
-	Predecessors []job.Program
+	// Predecessors adds to the earlier jobs that the job's directory and store show.
+	Predecessors []job.What
 }
 
 // StartRequest names the first state of a run. If the job's store already has a run from that
@@ -91,7 +91,7 @@ func (st Starter) OpenAtStart(ctx context.Context, spec *job.Spec, r StartReques
 		return nil, Start{}, &OpenError{exitcode.With(exitcode.Input, err)}
 	}
 	st.avoidOwnResult(ctx, &spec.What, s)
-	st.Predecessors = slices.Concat(st.Predecessors, s.listPrograms())
+	st.Predecessors = slices.Concat(st.Predecessors, s.listJobs())
 	st.keepsCopy = r.Resume != "" && !r.Fork
 	m, err := st.openAsContinuation(ctx, spec, s)
 	if m == nil && err == nil {
@@ -264,6 +264,7 @@ func (st Starter) followRule(ctx context.Context, spec job.Spec, s *survey, find
 			origin.Source.URL = start.URL
 		}
 		origin.Nonce = rand.Text()
+		origin.Objects = spec.What.HasProgram()
 	} else {
 		origin.Run = joined.run.Number()
 		origin = *cmp.Or(joined.origin, joined.run.Origin, &origin)

@@ -56,7 +56,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	// An edited script must also hold out the examples that the training did.
 	edited.Source = string(text)
 	edited.Corrections = was.Program.Corrections
-	resuming := open.Opening{Opener: opener, History: open.History{Resumed: c.URL, Predecessors: []job.Program{edited}}}
+	resuming := open.Opening{Opener: opener, History: open.History{Resumed: c.URL, Predecessors: []job.What{{Program: edited}}}}
 	m, err := resuming.PinData(ctx, &l.Job)
 	if err != nil {
 		return err

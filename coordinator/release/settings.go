@@ -20,6 +20,9 @@ type setting struct {
 // for workers that can read it, and is refused while a coordinator cannot.
 var settings []setting
 
+// oldestCorrections are the values of what.program.corrections that Oldest can read.
+const oldestCorrections = job.EvaluatedAnnotations + " " + job.SetupSeed
+
 // Need is the oldest release that can read a job. The zero Need allows any release.
 type Need struct {
 	Level   Level
@@ -35,6 +38,10 @@ func RecordNeed(d *logpb.Demand, s *job.Spec) {
 		}
 		d.MinLevel = int32(row.since)
 		d.MinLevelSetting = text
+	}
+	if later := s.What.Program.Corrections.Without(oldestCorrections); later != "" && Level(d.MinLevel) < V014 {
+		d.MinLevel = int32(V014)
+		d.MinLevelSetting = fmt.Sprintf("what.program.corrections: %s", later)
 	}
 	// Earlier releases read the field, but would count these names in the job's digest.
 	if names := s.What.Program.ObjectionWaivers(); len(names) > 0 && Level(d.MinLevel) < Objections {

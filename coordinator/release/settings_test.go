@@ -131,6 +131,8 @@ func TestNeeds(t *testing.T) {
 		"what.reduction=exact16":                            {},
 		"what.program.waive=[precision]":                    {},
 		"what.program.waive=[precision,file:a]":             {Objections, "what.program.waive: file:a"},
+		"what.program.corrections=setup_seed":               {},
+		"what.program.corrections=world_size":               {V014, "what.program.corrections: world_size"},
 		"what.reduction=exact24":                            {Own, "what.reduction: exact24"},
 		"what.program.host=portable what.reduction=exact24": {Own + 1, "what.program.host: portable"},
 	} {

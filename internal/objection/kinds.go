@@ -28,10 +28,39 @@ const (
 	ExposedBackup Kind = "exposed-backup"
 )
 
+// Objections to a program, which its opening raises.
+const (
+	MeanLoss          Kind = "mean-loss"
+	UnusedOptimizer   Kind = "unused-optimizer"
+	OutsideParameter  Kind = "parameter:NAME"
+	SeparatedView     Kind = "view:NAME"
+	RoundedGradient   Kind = "rounded-gradient"
+	GatheredLoss      Kind = "gathered-loss"
+	SplitBatch        Kind = "split-batch"
+	GradientHook      Kind = "gradient-hook"
+	SchedulerStep     Kind = "scheduler-step"
+	CarriedValue      Kind = "carried:NAME"
+	AccumulatedBuffer Kind = "buffer:NAME"
+	LoaderSplit       Kind = "loader-split"
+	LostCheckpoints   Kind = "checkpoints:NAME"
+)
+
+// Objections to a program that its training may be the first to show.
+const (
+	EarlyChange    Kind = "early-change"
+	HookStructure  Kind = "hook-structure"
+	HookCheckpoint Kind = "hook-checkpoint"
+	LostOutputs    Kind = "lost-outputs"
+)
+
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
 // that waives it would get another digest.
 var kinds = []Kind{
 	File, ForkEpochs, OtherHost, OtherImport, PartialModel, ExposedBackup,
+
+	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
+	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,
+	EarlyChange, HookStructure, HookCheckpoint, LostOutputs,
 }
 
 // Name returns the name of the objection to a subject. A Kind without a placeholder ignores it.

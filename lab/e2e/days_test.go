@@ -54,9 +54,6 @@ class Descent:
 
     def update(self, gradients, state, params):
         return {"counts": -gradients["counts"]}, state
-
-def optimizer(config):
-    return Descent()
 `
 
 // tallyOptimizers subtract the gradient.
@@ -72,7 +69,11 @@ type logs struct {
 func newLogs(t *testing.T, optimizer string, columns bool) *logs {
 	l := &logs{T: t, dir: t.TempDir()}
 	l.job = filepath.Join(l.dir, "job.yaml")
-	l.write("train.py", tally)
+	if optimizer == tallyOptimizers[0] {
+		l.write("train.py", tally+"\ndef optimizer(config):\n    return Descent()\n")
+	} else {
+		l.write("train.py", tally)
+	}
 	l.write("job.yaml", fmt.Sprintf(`what:
   program: {file: train.py, stream: true, columns: %[1]v, shuffle_block: 7, config: {folder: %s, scale: 1, columns: %[1]v}}
   optimizer: %[3]s

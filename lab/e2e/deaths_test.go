@@ -48,7 +48,7 @@ def gradient(params, batch, step):
             if step == order["step"]:
                 obey(order)
     y = batch @ params["w"]
-    return (y**2).mean() / 2, {"w": batch.T @ y / len(y)}
+    return (y**2).mean() / 2, {"w": batch.T @ y / len(y)}, 1
 `
 
 // order is the file that signallingProgram obeys.

@@ -200,10 +200,11 @@ func TestScriptWithUnevenValidations(t *testing.T) {
 	needAllScripts(t)
 	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
 	_, stderr, err := runProgram(t, r.lightning("--interval", "2")...)
-	for _, note := range []string{"among the ends of epochs", "writes sample to the folder of its outputs"} {
-		if err != nil || !strings.Contains(stderr, note) {
-			t.Fatalf("%v, want the note %q:\n%s", err, note, stderr)
-		}
+	if note := "among the ends of epochs"; err != nil || !strings.Contains(stderr, note) {
+		t.Fatalf("%v, want the note %q:\n%s", err, note, stderr)
+	}
+	if _, err := os.Stat(filepath.Join(r.out, "sample")); err != nil {
+		t.Errorf("the file of a hook is missing: %v", err)
 	}
 	r.checkResult(t, lightningResult)
 }
@@ -314,20 +315,17 @@ func TestScriptWithGatheringDiffers(t *testing.T) {
 	}
 }
 
-// TestScriptWithGatheringWarnsTwice: the summary repeats that the job trains a different loss.
-func TestScriptWithGatheringWarnsTwice(t *testing.T) {
+func TestScriptWithGatheringGetsAnObjection(t *testing.T) {
 	needAllScripts(t)
 	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
 	_, said, err := runProgram(t, append(r.flags, "testdata/gathering_script.py", "lightning")...)
-	noError(t, err)
-	start, summary, _ := strings.Cut(said, "state digest")
-	const warning = "gathering_script.py line 19, and the gradient depends on that"
-	if strings.Count(start, warning) != 1 || strings.Count(summary, warning) != 1 || strings.Contains(said, "asks torch.distributed") {
-		t.Errorf("expected %q once before the training and once after it, and no other note about the call:\n%s", warning, said)
+	wanted := []string{"gathering_script.py line 19, and the gradient depends on that", "what.program.waive: [gathered-loss]"}
+	if exitCode(err) != exitcode.Input || !containsAll(said, wanted) || strings.Contains(said, "asks torch.distributed") {
+		t.Errorf("%v, expected %q, and no other note about the call:\n%s", err, wanted, said)
 	}
 }
 
-func TestDerivedJobNamesABatchThatIgnoresTheWorldSize(t *testing.T) {
+func TestDerivedJobFollowsTheWorldSize(t *testing.T) {
 	slowtest.Mark(t)
 	sample.Mark(t)
 	file := filepath.Join(t.TempDir(), "train.py")
@@ -346,8 +344,8 @@ class Model(LightningModule):
 loader = torch.utils.data.DataLoader(torch.ones(48, 1), 6 // int(os.getenv("WORLD_SIZE", 1)))
 Trainer(max_steps=2, logger=False, enable_checkpointing=False, accelerator="cpu").fit(Model(), loader)
 `), 0o644))
-	_, stderr, err := runProgram(t, "job", "init", file, "--from-trainer", "--nproc", "2", "--set", "how.python="+pythontest.Torch(t))
-	if err != nil || !strings.Contains(stderr, "A step has 12 examples") {
-		t.Errorf("%v\n%s", err, stderr)
+	job, stderr, err := runProgram(t, "job", "init", file, "--from-trainer", "--nproc", "2", "--set", "how.python="+pythontest.Torch(t))
+	if err != nil || !strings.Contains(job, "examples_per_shard: 3") || strings.Contains(stderr, "WORLD_SIZE") {
+		t.Errorf("%v\n%s%s", err, job, stderr)
 	}
 }

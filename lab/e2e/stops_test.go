@@ -65,9 +65,6 @@ class Descent:
     def update(self, gradients, state, params):
         return {"w": -gradients["w"]}, {"steps": state["steps"] + 1}
 
-def optimizer(config):
-    return Descent()
-
 def evaluate(params, config, step):
     halt(f"evaluate {step}")
     return {"hits": 0.7 - max(0, 6 - step) / 10}
@@ -78,10 +75,13 @@ const (
 	inOrder    = "--set=what.program.shuffle=none"
 )
 
-// useOwnOptimizer writes a job of writeProgram again, with the optimizer of its program.
+// useOwnOptimizer writes a job of writeProgram again, with Descent as its program's optimizer.
 func useOwnOptimizer(t *testing.T, job string) (own string) {
 	own = filepath.Join(filepath.Dir(job), "own.yaml")
-	noError(t, os.WriteFile(own, regexp.MustCompile(`\{name: sgd.*?}`).ReplaceAll([]byte(readFile(t, job)), []byte("{name: program}")), 0o644))
+	source := readFile(t, filepath.Join(filepath.Dir(job), "train.py")) + "\ndef optimizer(config):\n    return Descent()\n"
+	noError(t, os.WriteFile(filepath.Join(filepath.Dir(job), "own.py"), []byte(source), 0o644))
+	text := strings.Replace(readFile(t, job), "train.py", "own.py", 1)
+	noError(t, os.WriteFile(own, []byte(regexp.MustCompile(`\{name: sgd.*?}`).ReplaceAllString(text, "{name: program}")), 0o644))
 	return own
 }
 

@@ -10,7 +10,7 @@ W=$(mktemp -d); trap 'rm -rf "$W"' EXIT; chmod 755 "$W"; cd "$W"
 cp "$REPO/scripts/bench/deepfm.py" .
 cat > job.yaml <<YAML
 what:
-  program: {file: deepfm.py, config: {folder: "$FOLDER"}, shuffle: all}
+  program: {file: deepfm.py, config: {folder: "$FOLDER"}, shuffle: all, waive: [rounded-gradient]}
   optimizer: {name: program}
   epochs: 1
   shards: ${SHARDS:-8}

@@ -177,4 +177,6 @@ type Host struct {
 	// RunNumber returns the number of the job's run in its store, or 0 while that is unknown.
 	// It may be nil.
 	RunNumber func() int
+	// Objects, which may be nil, returns checkpoints.Origin.Objects of that run.
+	Objects func() bool
 }

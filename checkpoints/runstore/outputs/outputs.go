@@ -37,6 +37,8 @@ type File struct {
 	Size     int64     `json:"size"`
 	Modified time.Time `json:"modified"`          // when it was stored
 	Warning  string    `json:"warning,omitempty"` // see ListOfRun
+	// IsOfOtherRun says that ListOfRun has found the mark of a different run on the file.
+	IsOfOtherRun bool `json:"-"`
 }
 
 // IsName reports whether an output may have this name.

@@ -123,7 +123,9 @@ func ListOfRun[I ~object.Info](ctx context.Context, store object.Lister[I], run 
 	}
 	recorded, unread := readMarks(ctx, store)
 	for i, f := range files {
-		switch m, isMarked := recorded.Files[f.Name]; {
+		m, isMarked := recorded.Files[f.Name]
+		files[i].IsOfOtherRun = m.Run != unknownRun && m.Run != run
+		switch {
 		case unread != nil:
 			files[i].Warning = fmt.Sprintf("possibly written by a different run: %v", unread)
 		case !isMarked:

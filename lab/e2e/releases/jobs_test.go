@@ -15,7 +15,7 @@ var torchJobs = map[string]struct{ program, optimizer string }{
 	"normalized": {"normalized.py", "{}"},
 	"scheduled":  {"scheduled.py", "{name: program}"},
 	"tree":       {"tree.py", "{name: program}"},
-	"dense":      {"dense.py", "{lr: 0.02}"},
+	"dense":      {"dense.py, waive: [unused-optimizer]", "{lr: 0.02}"},
 	"own":        {"dense.py", "{name: program}"},
 	"sparse":     {"sparse.py, sparse: true", "{name: program}"},
 	"joint":      {"joint.py, sparse: true", "{name: program}"},

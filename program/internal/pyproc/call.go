@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // CallOptions are the optional parts of a call.
@@ -61,7 +63,7 @@ func (p *Process) Call(ctx context.Context, request Request, answer any, o CallO
 	case err != nil:
 		return err
 	case head.Error != "" || head.Away || head.Doubted:
-		return &Failure{Text: head.Error, Local: head.Local || head.Away, Away: head.Away, Retryable: head.Doubted}
+		return &Failure{Text: head.Error, Local: head.Local || head.Away, Away: head.Away, Retryable: head.Doubted, Objections: head.Objections}
 	case answer == nil:
 		return nil
 	}
@@ -82,6 +84,7 @@ type envelope struct {
 
 	Error                string
 	Local, Away, Doubted bool
+	Objections           []objection.Objection
 }
 
 // takeNotice reports whether a message is one that comes before the answer, and acts on it.

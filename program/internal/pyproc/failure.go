@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // Failure is an error that the program has reported, or with which its process has ended.
@@ -14,6 +16,8 @@ type Failure struct {
 	Local     bool   // another machine may not have the error
 	Away      bool   // the program cannot reach its data for now
 	Retryable bool   // the cause may be the GPU, so the error counts only if it comes back
+
+	Objections []objection.Objection // that have caused it
 }
 
 func (f *Failure) Error() string { return f.Text }

@@ -1,4 +1,4 @@
-"""Each stable trainer of TRL agrees with torchrun, warns that it does not, or is refused."""
+"""Each stable trainer of TRL agrees with torchrun, gets an objection, or is refused."""
 
 from __future__ import annotations
 
@@ -44,12 +44,13 @@ def test_agrees(variant: str, tmp_path: Path, judged: Path) -> None:
 
 
 @pytest.mark.parametrize("variant", GATHERING)
-def test_warns_at_the_start_and_in_the_summary(variant: str, tmp_path: Path, judged: Path) -> None:
-    start, _, summary = run_job(SCRIPT, tmp_path, variant).partition("state digest")
+def test_objects_to_a_different_loss(variant: str, tmp_path: Path, judged: Path) -> None:
+    said = run_job(SCRIPT, tmp_path, variant, code=3)
+    assert "objection gathered-loss" in said
+    assert f"trl/trainer/{variant.lower()}_trainer.py line" in said
+    said = run_job(SCRIPT, tmp_path, variant, "--set", "what.program.waive=[gathered-loss]")
+    assert said.count(DIFFERS) == 1
     assert measure_distance(tmp_path, judged / variant) > LIMIT
-    for part in start, summary:
-        assert part.count(DIFFERS) == 1
-        assert f"trl/trainer/{variant.lower()}_trainer.py line" in part
 
 
 @pytest.mark.parametrize("variant", REFUSED)

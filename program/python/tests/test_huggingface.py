@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import gc
+import re
 from pathlib import Path
 from typing import Any
 
@@ -212,7 +213,7 @@ def test_refused_unless_waived(name: str, rest: str, reason: str) -> None:
     text = read_refusal(BASE + rest)
     assert f"{name} (" in text
     assert reason in text
-    assert text.endswith(f"what.program.waive: [{name}]")
+    assert re.findall(r"objection (\w+):", text) == [name]
     Run(BASE + rest, waive=[name])
 
 

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from ringleader_lane.checks.inspection import inspect_program
+from ringleader_lane.core.objections import describe_objection
 from ringleader_lane.runtime.program import Program
 
 torch = pytest.importorskip("torch")
@@ -66,7 +67,7 @@ def descend(p, x, penalty=0.0, scale=1.0):
     return scale * (error**2).sum() / 2, {"w": g, "v": p["v"] * len(x)}
 """
 
-DIFFERS, MEAN, ROUNDS = "another gradient for two shards", "return the mean", "rounds most"
+DIFFERS, MEAN, ROUNDS = "another gradient for two shards", "objection mean-loss", "rounds most"
 
 
 @pytest.fixture(autouse=True)
@@ -172,7 +173,7 @@ RIGHT = {
 def open_job(
     source: str, shards: int = 4, size: int = 8, bits: int = 23, recipe: bool = True
 ) -> str:
-    """Returns the notes."""
+    """Returns the notes and the objections."""
     request: Any = {
         **{"file": "/program.py", "source": source, "config": {}, "seed": 1, "device": "cpu"},
         **{"recipe": recipe and "def optimizer" in source, "sparse": False, "shards": shards},
@@ -202,8 +203,9 @@ def open_job(
         "bits": bits,
     }
     with tempfile.TemporaryFile() as file:
-        notes = inspect_program(program, request, file.fileno())["notes"]
-    return "\n".join(note for note in notes if "does not call optimizer" not in note)
+        answer = inspect_program(program, request, file.fileno())
+    objections = [o for o in answer["objections"] if o["name"] != "unused-optimizer"]
+    return "\n".join([*answer["notes"], *map(describe_objection, objections)])
 
 
 @pytest.mark.parametrize("name", WRONG)
@@ -217,6 +219,14 @@ def test_wrong_port_is_named(name: str) -> None:
 def test_right_port_has_no_note(name: str) -> None:
     assert open_job(RIGHT[name]) == ""
     assert "joint_loss" in RIGHT[name] or open_job(RIGHT[name], recipe=False) == ""
+
+
+@pytest.mark.parametrize("noise", ["0", "torch.randn_like(x)"])
+@pytest.mark.parametrize("penalty", ["1e4", "1e4 * m.first.weight.square().sum()"])
+def test_sum_with_a_large_penalty_is_no_mean(noise: str, penalty: str) -> None:
+    source = loss(f"errors(m, x + {noise}).sum() + {penalty}")
+    for seed in SEEDS[:3]:
+        assert MEAN not in open_job(reseed(source, seed)), seed
 
 
 def reseed(source: str, seed: int) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from pathlib import Path
 
@@ -220,7 +221,7 @@ def test_arguments_about_several_processes_mean_nothing_to_one() -> None:
     source = BASE + "arguments.update(sync_batchnorm=True, use_distributed_sampler=False)"
     fit_program(source + THIRDS, **TWO_SHARDS)
     text = read_refusal(source + "\nloading.update(batch_size=4)", shards=2, size=4, nproc=2)
-    assert text.endswith("[sync_batchnorm, use_distributed_sampler]")
+    assert re.findall(r"objection (\w+):", text) == ["sync_batchnorm", "use_distributed_sampler"]
 
 
 UNFOLLOWED = {

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, cast
 
 import torch
 
-from ..core.errors import lacks_memory
+from ..core.errors import lacks_memory, list_some
 from ..core.messages import ShardRequest
+from ..core.objections import Objection, make_objection
 from ..core.patching import replace_attributes
 from ..core.probing import probe_program
 from ..core.trainermessages import Measured
@@ -143,6 +144,8 @@ def measure_gathering(program: Program, shard: ShardRequest) -> Measured:
     )
     peers = Peers(adapter.batches.processes)
     peers.install()
+    if strategy := getattr(getattr(adapter, "trainer", None), "strategy", None):  # of Lightning
+        strategy.reduce = peers.reduce_value
     verdicts: list[tuple[str, bool | None]] = []
     lines: list[str] = []
     idle = measure_data()
@@ -155,15 +158,18 @@ def measure_gathering(program: Program, shard: ShardRequest) -> Measured:
             lines += [peers.lines[stack] for stack, matters in judged.items() if matters]
     doubtful = {stack for stack, matters in verdicts if matters is None}
     return {
-        "notes": [explain_loss(line, peers.size) for line in dict.fromkeys(lines)],
+        "objections": [explain_loss(list(dict.fromkeys(lines)), peers.size)] if lines else [],
         "measured": sorted({stack for stack, _ in verdicts} - doubtful),
     }
 
 
-def explain_loss(line: str, processes: int) -> str:
-    """ChangesLoss in program/gathering.go recognizes this note."""
-    return (
-        f"trainer gathers from its other processes in {line}, and the gradient depends on that; a "
-        f"shard gets only its own values, so the job trains a different loss than {processes} "
-        "processes would; for a loss over the whole step, write a program with joint_loss"
+def explain_loss(lines: list[str], processes: int) -> Objection:
+    return make_objection(
+        "gathered-loss",
+        "trainer",
+        f"trainer gathers from its other processes in {list_some(lines)}, and the gradient depends "
+        "on that; a shard gets only its own values, so the job trains a different loss than "
+        f"{processes} processes would",
+        f"train as one process with {processes} times the batch size, or write a program with "
+        "joint_loss",
     )

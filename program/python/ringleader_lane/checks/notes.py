@@ -1,4 +1,4 @@
-"""What a user should know about a program that Ringleader trains all the same."""
+"""The preflight's notes about a program, and its objections to one."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ import functools
 import json
 import os
 import sys
-from typing import Any, cast
 
 from ..core.errors import find_function
 from ..core.messages import InspectRequest, ShardRequest
+from ..core.objections import add_objection
 from ..core.patched import note_missing_names
 from ..core.probing import probe_program
 from ..core.versions import note_untested
@@ -17,8 +17,9 @@ from ..runtime.program import Program
 from ..usercode.blame import describe_hidden
 from ..usercode.withheld import VISIBLE
 from .gradients import Checked
-from .onebatch import compare_with_batch, explain_difference
-from .rounding import explain_rounding, list_rounded
+from .means import proves_mean, seems_mean
+from .onebatch import Difference, compare_with_batch, explain_difference, object_to_split
+from .rounding import list_rounded, measure_peak, object_to_rounding
 
 
 def list_notes(
@@ -27,10 +28,11 @@ def list_notes(
     shards: list[ShardRequest],
     checked: Checked,
 ) -> list[str]:
-    """Returns sentences for the user. shards were checked; they may be a step's joint loss."""
+    """Returns notes, and adds objections. shards were checked, and may be a step's joint loss."""
     file, function = program.file, program.network.function
     bits = request["bits"]
     rounded = list_rounded(program, request["shards"][0], checked.lost, bits) if bits else []
+    checked.peak = measure_peak(program, request["shards"][0]) if rounded else 0.0
     notes = [
         f"{os.path.basename(file)} reads the environment variable {name} and does not get it, "
         "because the name may be that of a credential; name it in how.secrets, "
@@ -68,12 +70,8 @@ def list_notes(
         f"{find_function(file, at)}: {text}" for at, text in dict.fromkeys(program.network.notes)
     ]
     notes += filter(None, map(describe_hidden, list(sys.modules)))
-    for name in ("optimizer", "update"):
-        if program.functions.has(name) and not program.has_recipe:
-            notes.append(
-                f"{find_function(file, name)}: the job does not call {name}; "
-                "for the program's own update, set what.optimizer.name to program"
-            )
+    if not program.has_recipe:
+        notes += check_unused_optimizer(program)
     if checked.needs_plain:
         notes.append(
             f"{find_function(file, function)}: the usual conversion gives this program other "
@@ -81,28 +79,73 @@ def list_notes(
             "result is right, and a step takes longer"
         )
     if rounded:
-        notes.append(f"{find_function(file, function)}: {explain_rounding(rounded)}")
-    is_mean_of_sum = difference and difference.is_mean and not program.functions.has_trainer()
+        object_to_rounding(function, rounded)
+    return notes + judge_loss(program, shards[0], checked, difference)
+
+
+def judge_loss(
+    program: Program, shard: ShardRequest, checked: Checked, difference: Difference | None
+) -> list[str]:
+    """Looks at whether the losses of the shards add up to that of one batch. Returns notes."""
+    function, has_trainer = program.network.function, program.functions.has_trainer()
+    notes = []
+    is_mean_of_sum = difference and difference.is_mean and not has_trainer
     differing = difference.tensors if difference and not is_mean_of_sum else []
-    # A trainer averages whole batches too.
-    has_batches = program.functions.has_trainer() and not program.functions.owner.batches.is_cut()
-    if difference and differing and program.shards > 1 and not has_batches:
-        at, text = explain_difference(program, difference)
-        notes.append(f"{find_function(file, at)}: {text}")
+    if difference and differing and program.shards > 1:
+        if not has_trainer:
+            notes.append(explain_difference(program, difference))
+        elif program.functions.owner.batches.is_cut():  # a trainer averages whole batches too
+            object_to_split(differing)
     # encode is compared with one batch, and joint_loss is not.
     is_open = difference is None or bool(differing) != program.is_joint
     is_open |= program.functions.has_arrays()  # its loss need not fit its gradient
     if not any(result["count"] for result in checked.results):
-        notes.append(
-            f"{find_function(file, function)}: {function} returns the count 0 for the first "
-            "shards; a step in which nothing counts has no loss, so check the masks and labels"
+        text = (
+            f"{function} returns the count 0 for the first shards; a step in which nothing counts "
+            "has no loss, so check the masks and labels"
         )
-    elif is_mean_of_sum or (is_open and is_mean(program, shards[0])):
-        notes.append(
-            f"{find_function(file, function)}: {function} seems to return the mean over the "
-            "examples, which makes loss and gradient too small; want the sum, or (mean, 1)"
+        notes.append((function, text))
+    elif is_mean_of_sum:
+        object_to_mean(function)
+    elif is_open and seems_mean(program, shard):
+        if not program.functions.has_arrays() and proves_mean(program, shard):
+            object_to_mean(function)
+        else:
+            text = (
+                f"{function} seems to return the mean over the examples, which makes loss and "
+                "gradient too small; want the sum, or (mean, 1)"
+            )
+            notes.append((function, text))
+    return [f"{find_function(program.file, at)}: {text}" for at, text in notes]
+
+
+def object_to_mean(function: str) -> None:
+    form = "(mean, gradients, 1)" if function == "gradient" else "(mean, 1)"
+    add_objection(
+        "mean-loss",
+        function,
+        f"{function} returns the mean over its examples, and the job divides by their number "
+        "again, so it would train with a fraction of the gradient",
+        f"return their sum, or {form}",
+    )
+
+
+def check_unused_optimizer(program: Program) -> list[str]:
+    """Returns notes about functions that may be helpers, for a job with a built-in optimizer."""
+    if program.functions.offers_optimizer():
+        add_objection(
+            "unused-optimizer",
+            "optimizer",
+            "the program has an optimizer, and the job would train with a built-in one instead",
+            "set what.optimizer to {name: program}, or remove the function",
         )
-    return notes
+        return []
+    return [
+        f"{find_function(program.file, name)}: the job does not call {name}; "
+        "for the program's own update, set what.optimizer.name to program"
+        for name in ("optimizer", "update")
+        if program.functions.has(name)
+    ]
 
 
 def list_probed_steps(program: Program) -> list[int]:
@@ -123,35 +166,3 @@ def list_racing_buffers(program: Program, shards: list[ShardRequest]) -> list[st
     averaged = getattr(program.network, "running", ())
     names = sorted({*written[0], *written[1]}.difference(averaged))
     return [name for name in names if written[0].get(name) != written[1].get(name)]
-
-
-def is_mean(program: Program, shard: ShardRequest) -> bool:
-    """Tells whether the losses of two halves of a shard add up to twice that of the whole.
-
-    Unlike compare_with_batch, this works with random numbers, and for joint_loss.
-    A softmax over the batch falls with the batch's size, so its halves add up to less. Its mean
-    shows in a half that comes twice, which would at least double a sum.
-    """
-    key = "attached" if shard["joint"] else "indices"  # a joint loss has halves of the shards
-    indices = [part for part in shard["attached"] if part] if shard["joint"] else shard["indices"]
-    half = len(indices) // 2
-    if not half:
-        return False
-
-    def compute(part: list[Any]) -> Any:
-        return program.compute_loss(cast(ShardRequest, {**shard, key: part})).total
-
-    with probe_program():
-        whole = program.compute_loss(shard)
-        if whole.divisor is None:
-            first = compute(indices[:half])
-            ratio = (first + compute(indices[half:])) / whole.total
-            if 1.15 < ratio <= 1.6:
-                return bool(compute(2 * indices[:half]) / first < 1.7)
-            if ratio <= 1.15 and len(indices) < 8:  # two halves of 2 have log 4, as the whole has
-                reseeded = program.compute_loss({**shard, "seed": shard["seed"] ^ 4}).total
-                return bool(
-                    reseeded == whole.total and 1 < compute(2 * indices) / whole.total < 1.7
-                )
-            return bool(1.6 < ratio < 2.4)
-    return False

@@ -13,6 +13,7 @@ import numpy
 
 from ..core.errors import list_some
 from ..core.messages import ShardRequest
+from ..core.objections import add_objection
 from ..core.probing import probe_program
 from ..runtime.program import Program
 from .trial import Trial, Trials
@@ -112,6 +113,18 @@ def compare_with_batch(program: Program, shard: ShardRequest) -> Difference | No
     return None
 
 
+def object_to_split(tensors: list[str]) -> None:
+    """Is for a job whose shards are smaller than the batches of its trainer."""
+    add_objection(
+        "split-batch",
+        "trainer",
+        f"trainer has a loss that gives {list_some(tensors)} another gradient for two shards than "
+        "for their examples as one batch, and the job splits each batch into shards",
+        "give the job the trainer's batches with job init --from-trainer, or use a mean in which "
+        "all examples count alike",
+    )
+
+
 def explain_difference(program: Program, difference: Difference) -> tuple[str, str]:
     """Returns a function, and a note about it."""
     tensors = difference.tensors
@@ -120,12 +133,6 @@ def explain_difference(program: Program, difference: Difference) -> tuple[str, s
             f"encode gives {list_some(tensors)} another gradient for two shards than for their examples "
             "as one batch; shards are joined along the first dimension, so want the examples there, "
             "each view as a tensor of its own, and labels and statistics of the batch made in joint_loss"
-        )
-    if program.functions.has_trainer():
-        return "trainer", (
-            f"trainer has a loss that gives {list_some(tensors)} another gradient for two shards than for "
-            "their examples as one batch; a job averages its shards, as DistributedDataParallel does, so "
-            "want a mean in which all examples count alike, or what.shards: 1"
         )
     function = program.network.function
     cause = (

@@ -114,6 +114,13 @@ class Peers:
             own[:] = other
         return other
 
+    def reduce_value(self, own: Any, *_: object, **__: object) -> object:
+        """Is reduce of Lightning's strategy."""
+        direction = self.choose_direction()
+        if not direction or not isinstance(own, torch.Tensor):
+            return own
+        return own + (shift_value(own, direction, self.is_near) - own.detach())
+
     def call_torch(
         self,
         plain: Callable[..., object],

@@ -14,6 +14,7 @@ import numpy
 
 from ..core.errors import list_some
 from ..core.messages import ShardRequest
+from ..core.objections import add_objection
 from ..core.probing import probe_program
 from ..runtime.program import Program
 from ..step.words import BLOCK
@@ -111,9 +112,20 @@ def list_rounded(program: Program, shard: ShardRequest, found: Lost, bits: int) 
     return []
 
 
-def explain_rounding(tensors: list[str]) -> str:
-    return (
-        f"the job's sum rounds most of the gradient of {list_some(tensors)} to 0, because neighbouring "
-        "elements are far larger; Adam and Adagrad would scale it up, as they do a penalty on "
-        "unused rows; to keep it, set what.reduction to exact64"
+def measure_peak(program: Program, shard: ShardRequest) -> float:
+    """Returns the largest magnitude in the gradient of a shard. It must fit into exact64."""
+    with probe_program():
+        gradients = Trials(program, shard).compute([shard["indices"]]).gradients.values()
+        return max(float(max(x.max(), -x.min())) for x in gradients if len(x))
+    return 0.0
+
+
+def object_to_rounding(function: str, tensors: list[str]) -> None:
+    add_objection(
+        "rounded-gradient",
+        function,
+        f"the job's sum rounds most of the gradient of {list_some(tensors)} to 0, because "
+        "neighbouring elements are far larger; Adam and Adagrad would scale it up, as they do a "
+        "penalty on unused rows",
+        "set what.reduction to exact64, and scale the loss down if its gradient then overflows",
     )

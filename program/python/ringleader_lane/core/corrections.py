@@ -6,6 +6,8 @@ from typing import ClassVar
 
 ANNOTATIONS = "annotations"  # those of the main file are evaluated, as python3 does
 SETUP_SEED = "setup_seed"  # Lightning's seed is applied again before setup, as DDP does
+WORLD_SIZE = "world_size"  # WORLD_SIZE and Accelerate's state have the trainer's processes
+NAMESAKES = "namesakes"  # a callback is called although it is named like one of its library
 
 
 class Corrections:
@@ -20,3 +22,9 @@ def begin_corrections(names: str) -> None:
     """Precedes the program's code. Spaces separate the names."""
     Corrections.applied = set(names.split())
     Corrections.relevant = set()
+
+
+def needs_correction(name: str) -> bool:
+    """Records that the result may depend on a correction, and tells whether to apply it."""
+    Corrections.relevant.add(name)
+    return name in Corrections.applied

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TypedDict
 
 from .messages import OpenRequest
+from .objections import Objection
 
 
 class ReferenceShard(TypedDict):
@@ -36,8 +37,14 @@ class BlankRequest(TypedDict):
     attributes: list[str] | None
 
 
+class FolderRequest(TypedDict):
+    """See trainers/attributes/written.py."""
+
+    folder: str
+
+
 class Measured(TypedDict):
-    notes: list[str]
+    objections: list[Objection]
     measured: list[str]  # the stacks of the sites that need no other note
 
 

@@ -107,6 +107,7 @@ def capture_call(
         raise found
     if isinstance(found.parts[-1], dict):
         found.parts[-1]["default_root_dir"] = scratch
+        Folder.logs = f"{scratch}-logs" if found.parts[-1]["logger"] else ""
     else:
         found.trainer.args.output_dir = scratch  # also if the script has assigned it
     Folder.path, Folder.is_temporary = scratch, True

@@ -29,6 +29,7 @@ def open_derived(
         validate=0,
         stop={"patience": 0},
         best={},
+        keep_every=0,
     )
     adapter = choose_adapter(functions, plan, parts)
     functions.owner, batches = adapter, adapter.batches
@@ -48,6 +49,7 @@ def open_derived(
         plan["stop"] = stop
     plan["seed"], plan["best"] = described.get("seed", 1), best or {}
     plan["validate"] = period or (batches.steps_per_epoch if best else 0)
+    plan["keep_every"] = adapter.choose_keep_every(steps) if functions.is_script else 0
     return adapter
 
 
@@ -67,9 +69,15 @@ def describe_fields(adapter: Adapter, wants_gpu: bool) -> dict[str, object]:
         what["validate"] = {"every": "epoch" if plan["validate"] == per_epoch else plan["validate"]}
     if plan["stop"]["patience"]:
         what["stop"] = plan["stop"]
+    checkpoint: dict[str, object] = {}
     if plan["best"]:
         # One more, since the job also scores its last step, which the trainer may not validate.
-        how["checkpoint"] = {"keep_best": adapter.count_best() + 1, "best": plan["best"]}
+        checkpoint |= {"keep_best": adapter.count_best() + 1, "best": plan["best"]}
+    if plan["keep_every"]:
+        # With an interval, keep_every need not be a multiple of every.
+        checkpoint |= {"keep_every": plan["keep_every"], "interval": "1h"}
+    if checkpoint:
+        how["checkpoint"] = checkpoint
     if adapter.has_validation():
         how["evaluate"] = {"required": True}
     # The code before the call may prepare data for minutes.

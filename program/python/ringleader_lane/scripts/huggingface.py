@@ -13,6 +13,7 @@ from ..torch.tensors import list_tensors, load_tensors, store_tensor
 from ..trainers.huggingface import private
 from ..trainers.huggingface.adapter import HuggingFaceAdapter
 from ..trainers.huggingface.checks import is_tracker
+from ..trainers.huggingface.saving import list_left
 from ..usercode.clocks import READINGS
 from .loading import Result, load_state, print_note
 
@@ -51,7 +52,8 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
         first_values = {
             name: store_tensor(t.detach().clone()) for name, t in tensors if name in later
         }
-    for step in sorted({best or last, last}):
+    left = list_left(adapter, adapter.steps, last)
+    for step in sorted({best or last, last, *(step for step in result.kept if step in left)}):
         load_history(adapter, result, step, folder)
         if arguments.save_strategy != "no" and (arguments.save_strategy != "best" or step == best):
             with replace_attributes(handler, callbacks=called):

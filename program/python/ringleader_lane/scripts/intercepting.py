@@ -175,7 +175,9 @@ class Interception:
         }
 
 
-def refuse_group(*_: object, **__: object) -> NoReturn:
+def refuse_group(*_: object, **__: object) -> None:
+    if World.has_answered:  # the script only follows the WORLD_SIZE that it has got
+        return
     raise Refused(
         "calls torch.distributed.init_process_group, and a job has a ring of its own; want that "
         "call only if the variable RANK is set, as it is under torchrun"

@@ -11,7 +11,8 @@ from ..core.patching import replace_attributes
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
 from ..trainers.lightning.checks import name_library_classes
-from .loading import Result, load_state
+from ..trainers.lightning.saving import Schedule
+from .loading import Result, load_state, print_note
 from .savers import Saver
 
 if TYPE_CHECKING:
@@ -54,10 +55,14 @@ def finish_fit(
             callback.setup(trainer, module, stage="fit")
     for saver in savers:
         saver.supply(trainer, module)
-    for step in sorted({*result.best, result.last}):
+    replayed = list_replayed(adapter, savers, result)
+    wanted = {*result.best, result.last}.union(*replayed.values())
+    for step in sorted(wanted):
         load_progress(adapter, trainer, result, step)
-        if not trainer.fast_dev_run:
-            for saver in savers:
+        for saver in savers if not trainer.fast_dev_run else ():
+            if saver in replayed:
+                replay_saver(trainer, saver.callback, step in replayed[saver], step == result.last)
+            elif step == result.last or step in result.best:
                 save_checkpoints(adapter, trainer, saver.callback, result)
     progress = trainer.fit_loop.epoch_progress
     for counts in progress.total, progress.current:
@@ -70,6 +75,40 @@ def finish_fit(
         private.call_teardown(adapter.library, trainer)
     trainer.state.status = adapter.find("trainer.states", "TrainerStatus").FINISHED
     trainer.state.stage = None
+
+
+def list_replayed(
+    adapter: LightningAdapter, savers: list[Saver], result: Result
+) -> dict[Saver, set[int]]:
+    """Returns the steps of the savers that need more than the job's last and best checkpoints.
+
+    If the job lacks some, a saver that ranks its steps is left out, and gets those two kinds.
+    """
+    replayed, stored = {}, set(result.list_steps())
+    for saver in savers:
+        schedule = Schedule(adapter, saver.callback)
+        if not schedule.needs_steps():
+            continue
+        candidates = (*range(0, result.last, schedule.find_period())[1:], result.last)
+        due = {step for step in candidates if schedule.is_due(step, result.last)}
+        if due <= stored:
+            replayed[saver] = due
+            continue
+        print_note(
+            f"the job has kept only {len(due & stored)} of the {len(due)} steps at which "
+            f"{type(saver.callback).__name__} would have saved or compared its monitor"
+        )
+        if saver.callback.save_top_k == -1:
+            replayed[saver] = due & stored | {result.last}
+    return replayed
+
+
+def replay_saver(trainer: Any, saver: ModelCheckpoint, is_due: bool, is_last: bool) -> None:
+    values = private.read_candidates(saver, trainer)
+    if is_due and saver.monitor in (None, *values):
+        private.save_best(saver, trainer, values)
+    if is_last:
+        private.save_last(saver, trainer, values)
 
 
 def save_checkpoints(

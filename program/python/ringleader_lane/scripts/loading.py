@@ -22,6 +22,11 @@ class Result(NamedTuple):
     last: int  # its step
     best: Sequence[int] = ()  # the steps that it keeps for their scores, the best one first
     scores: Sequence[float] = ()  # of those
+    kept: Sequence[int] = ()  # the steps that it has at multiples of how.checkpoint.keep_every
+    outputs: str = ""  # a folder with the files that its hooks have written; empty: there are none
+
+    def list_steps(self) -> list[int]:
+        return sorted({*self.best, *self.kept, self.last})
 
 
 def load_state(adapter: Adapter, result: Result, step: int) -> None:

@@ -40,17 +40,19 @@ from ..core.messages import (
     StartRequest,
     UpdateRequest,
 )
+from ..core.objections import take_objections
 from ..core.replaymessages import ExaminedExamples, ExamineExamplesRequest, Omissions
 from ..core.seeds import seed_libraries
 from ..core.streammessages import Recounted, RecountRequest, Surveyed, SurveyRequest
 from ..core.tensorfile import write_file
-from ..core.trainermessages import BlankRequest, Foreseen, ForeseeRequest, Measured
+from ..core.trainermessages import BlankRequest, FolderRequest, Foreseen, ForeseeRequest, Measured
 from ..data.recount import recount_part
 from ..data.streams import Stream
 from ..data.survey import survey_stream
 from ..runtime.keepers import open_keeper
 from ..runtime.program import Program, read_sequences
 from ..state.keeper import Keeper, read_state
+from ..trainers.attributes import written
 from ..usercode.stored import stored
 from ..usercode.world import tell_questions
 from .offload import Offloading
@@ -196,6 +198,7 @@ class Lane(Offloading):
         self.program.network.describe_versions()  # as in bind
         self.program.watch_compiler()
         release_memory()  # of the copies that loading a state makes
+        take_objections()  # the job's opening has decided on those of the loading
         notes = self.keeper.take_notes()
         return {**self.keeper.describe(), "notes": notes, "restart": self.keeper.must_restart}
 
@@ -221,7 +224,7 @@ class Lane(Offloading):
         self.program.begin_call(request["step"], request["seed"])
         with refuse_shortage(self.keeper.function, self.program.device):
             published = self.keeper.update(request)
-        return {**published, "notes": self.keeper.take_notes()}
+        return {**published, "notes": self.keeper.take_notes(), "objections": take_objections()}
 
     def foresee(self, request: ForeseeRequest) -> Foreseen:
         return {"validates": self.program.functions.owner.validates_in(request["step"])}
@@ -231,6 +234,14 @@ class Lane(Offloading):
             request["names"] or [], request["attributes"] or []
         )
         return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
+
+    def offer_files(self, request: FolderRequest) -> Empty:
+        written.offer_files(request["folder"])
+        return {}
+
+    def place_files(self, request: FolderRequest) -> Empty:
+        written.place_files(request["folder"])
+        return {}
 
     def hash(self, _: Empty) -> Published:
         return {"hash": self.keeper.hash_model()}

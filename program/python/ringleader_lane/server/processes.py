@@ -40,6 +40,7 @@ from ..core.messages import (
     OpenRequest,
     ProcessId,
 )
+from ..core.objections import list_objections
 from ..core.replaymessages import DivertWritesRequest
 from ..core.streammessages import Choice, Chosen, FindRequest, Found, Listed, ListRequest
 from ..core.trainermessages import ReferenceRequest, SettleRequest
@@ -129,7 +130,12 @@ class Opener:
         self.program = Program(request, files, wait)
         program, is_script = self.program, self.program.functions.is_script
         sampled = hash_examples(program.functions.owner) if is_script else ""
-        return {"examples": len(program.data), "joint": program.is_joint, "sampled": sampled}
+        return {
+            "examples": len(program.data),
+            "joint": program.is_joint,
+            "recipe": program.has_recipe,
+            "sampled": sampled,
+        }
 
     def reference(self, request: ReferenceRequest, *files: int) -> Empty:
         """Trains with the program's own trainer instead of opening it."""
@@ -341,6 +347,7 @@ def serve(
                 local=broken or is_local(shown),
                 away=is_away(shown, request["op"]),
                 doubted=broken or (computes and not is_certain),
+                objections=list_objections(shown),
             )
         if os.getpid() != own:
             os._exit(0)  # a copy that the program has made of itself must not answer

@@ -23,7 +23,7 @@ from .export import outline_state_dict
 from .fusedcheck import start_kernels
 from .gradient import TorchGradient
 from .moving import MoveStrays, compute_on, move_batch
-from .notes import note_outsiders, note_views
+from .notes import check_outsiders, check_views, list_views
 from .rows import note_sparse
 from .tensors import (
     can_store,
@@ -116,7 +116,7 @@ class TorchModel:
             )
         self.first = {name: t.detach() for name, t in list_tensors(self.network)[0].items()}
         moved = functions.owner.views.list_ids() if functions.has_trainer() else ()
-        self.notes += note_views(functions.module, self.network, functions.has("update"), moved)
+        self.views = [*list_views(functions.module, self.network, functions.has("update"), moved)]
         self.gradient = TorchGradient(self.device, is_padded=self.has_recipe)
         self.gradients: dict[str, torch.Tensor] = {}  # .grad of the parameters in this shard
         self.doubts = False  # see ShardRequest
@@ -140,8 +140,11 @@ class TorchModel:
         return outline_state_dict(self.network)
 
     def note_dropped(self, call: Callable[[], tuple[Loss, Any]]) -> None:
-        """Adds notes about gradients that reach no weight. call computes the loss of a shard."""
-        self.notes += note_outsiders(self.functions.module, self.network, call()[0].total)
+        """Looks for what a plain loop would train and a job does not. call computes a shard."""
+        functions = self.functions
+        self.notes += check_views(self.views, self.network, lambda: call()[0].total)
+        optimizer = functions.owner.parts.optimizer if functions.has_trainer() else None
+        self.notes += check_outsiders(functions.module, self.network, call()[0].total, optimizer)
 
     def move_network(self) -> None:
         if self.device.type == "cuda" and not torch.cuda.is_available():

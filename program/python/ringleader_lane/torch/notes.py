@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Iterator
 from types import ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy
 import torch
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
+from ..core.objections import add_objection
 from ..usercode.hidden import Survey
 from .tensors import Tensors, list_tensors
 
@@ -22,6 +23,7 @@ class ArrayFinder(Survey):
         layers = dict(network.named_modules(prefix="model"))
         super().__init__(module.__file__ or "", layers.values())
         self.arrays: dict[str, Any] = {}
+        self.resting: set[int] = set()  # the ids of the parameters of other modules in eval mode
         for name, layer in layers.items():
             # spectral_norm computes its weight anew before each call.
             computed = (getattr(hook, "name", "") for hook in layer._forward_pre_hooks.values())
@@ -37,6 +39,7 @@ class ArrayFinder(Survey):
             self.seen.add(id(value))
             self.arrays.update(value.named_parameters(path))
             self.arrays.update(value.named_buffers(path))
+            self.resting.update(() if value.training else map(id, value.parameters()))
         else:
             super().add(path, value, depth)
 
@@ -55,10 +58,38 @@ def find_range(array: Any) -> tuple[int, int]:
     return first, first + size + sum((n - 1) * s for n, s in zip(array.shape, strides, strict=True))
 
 
-def note_views(
+class View(NamedTuple):
+    """An array whose memory overlaps with that of one of the model's tensors."""
+
+    path: str
+    name: str  # of that tensor
+    array: Any
+    shares_elements: bool  # and does not only lie between them
+
+    def explain(self) -> str:
+        return (
+            f"{self.path} shares its memory with {self.name}, and the job separates them, so one "
+            "keeps its first values"
+        )
+
+
+VIEW_REMEDY = "want the view made in loss, or one Parameter in both places"
+
+
+def to_numpy(array: Any) -> Any:
+    return array.detach().numpy() if isinstance(array, torch.Tensor) else array
+
+
+def shares_elements(a: Any, b: torch.Tensor) -> bool:
+    with contextlib.suppress(Exception):  # NumPy lacks the type, or gives up
+        return bool(numpy.shares_memory(to_numpy(a), to_numpy(b), max_work=1 << 16))
+    return False
+
+
+def list_views(
     module: ModuleType, network: torch.nn.Module, has_update: bool, moved: Collection[int]
-) -> Iterator[tuple[str, str]]:
-    """Names views of the model's tensors. A job moves the tensors to shared memory, and no view.
+) -> Iterator[View]:
+    """Finds views of the model's tensors. A job moves the tensors to shared memory, and no view.
 
     A function update may also write to the tensors that are not trained. moved has the ids of
     views that do move, for the hooks of a trainer.
@@ -76,13 +107,38 @@ def note_views(
         )
         for name in (n for n in overlapping if stored[n] is not array and id(array) not in named):
             named.update((id(array), id(stored[name])))
-            yield (
-                "model",
-                (
-                    f"{path} shares its memory with {name}, and the job separates them, so one keeps its "
-                    "first values; want the view made in loss, or one Parameter in both places"
-                ),
-            )
+            yield View(path, name, array, shares_elements(array, stored[name]))
+
+
+def affects_loss(view: View, network: torch.nn.Module, compute: Callable[[], torch.Tensor]) -> bool:
+    """Tells whether the loss reads a view, once that is separate from the model's tensors."""
+    values, usual = to_numpy(view.array), compute().item()
+    if compute().item() != usual:
+        return False
+    begin, end = find_range(view.array)
+    with contextlib.ExitStack() as undo:
+        for t in list_tensors(network)[0].values():
+            first, last = find_range(t)
+            if t is not view.array and first < end and begin < last:
+                undo.callback(setattr, t, "data", t.data)
+                t.data = t.data.clone()
+        undo.callback(numpy.copyto, values, values.copy())
+        values += numpy.random.default_rng(0).uniform(1, 2, values.shape).astype(values.dtype)
+        return bool(compute().item() != usual)
+
+
+def check_views(
+    views: list[View], network: torch.nn.Module, compute: Callable[[], torch.Tensor]
+) -> Iterator[tuple[str, str]]:
+    """Objects to the views that a loss reads, and yields notes about the others."""
+    for view in views:
+        is_read = False
+        with contextlib.suppress(Exception):
+            is_read = view.shares_elements and affects_loss(view, network, compute)
+        if is_read:
+            add_objection(f"view:{view.path}", "model", view.explain(), VIEW_REMEDY)
+        else:
+            yield "model", f"{view.explain()}; {VIEW_REMEDY}"
 
 
 def list_leaves(total: torch.Tensor) -> Iterator[torch.Tensor]:
@@ -97,26 +153,37 @@ def list_leaves(total: torch.Tensor) -> Iterator[torch.Tensor]:
             pending += (other for other, _ in node.next_functions)
 
 
-def note_outsiders(
-    module: ModuleType, network: torch.nn.Module, total: torch.Tensor
+def check_outsiders(
+    module: ModuleType, network: torch.nn.Module, total: torch.Tensor, optimizer: Any
 ) -> Iterator[tuple[str, str]]:
-    """Names a parameter that gets a gradient and is not in the model."""
-    own = set(map(id, network.parameters()))
-    paths = {id(array): path for path, array in ArrayFinder(module, network).arrays.items()}
-    names = [
-        paths.get(id(t), f"a parameter of the shape {list(t.shape)}")
+    """Objects to a parameter that gets a gradient and is not in the model, or yields a note.
+
+    optimizer is that of a trainer, which shows what its library would train, or else None. A module
+    in eval mode then counts as a teacher, which no loop trains.
+    """
+    own, finder = set(map(id, network.parameters())), ArrayFinder(module, network)
+    paths = {id(array): path for path, array in finder.arrays.items()}
+    outsiders = {
+        id(t): paths.get(id(t), f"a parameter of the shape {list(t.shape)}")
         for t in list_leaves(total)
         if id(t) not in own and (isinstance(t, torch.nn.Parameter) or id(t) in paths)
-    ]
+    }
+    if optimizer is None:
+        meant = outsiders.keys() - finder.resting
+    else:
+        meant = outsiders.keys() & {id(p) for g in optimizer.param_groups for p in g["params"]}
+    if not (names := sorted(outsiders[key] for key in meant or outsiders)):
+        return
     more = f" and {len(names) - 1} more" if names[1:] else ""
-    for name in sorted(names)[:1]:
-        yield (
-            "loss",
-            (
-                f"loss gives a gradient to {name}{more}, which is not trained, since it is no parameter "
-                "of the model; want it in the model, or requires_grad_(False)"
-            ),
-        )
+    reason = (
+        f"loss gives a gradient to {names[0]}{more}, which is not trained, since it is no "
+        "parameter of the model"
+    )
+    remedy = "want it in the model, or requires_grad_(False)"
+    if meant:
+        add_objection(f"parameter:{names[0]}", "loss", reason, remedy)
+    else:
+        yield "loss", f"{reason}; {remedy}"
 
 
 class Accumulation:

@@ -6,7 +6,8 @@ import contextlib
 from collections.abc import Iterator
 from typing import Any
 
-from ..torch.tensors import hash_tensors
+from ..core.objections import add_objection
+from ..torch.tensors import hash_tensors, list_tensors
 from .adapter import Adapter
 from .attributes.owners import LAYER
 from .attributes.values import describe_value
@@ -36,11 +37,22 @@ class EarlyChanges:
         return describe_model(self.adapter.network), described, settings
 
     def check(self) -> None:
-        if self.hooks and self.describe() != self.before:
+        """Objects only to a trained weight. No step may use the others, such as an average."""
+        if self.before is None or (now := self.describe()) == self.before:
+            return
+        tensors = list_tensors(self.adapter.network)[0].values()
+        hashes = zip(tensors, self.before[0].hashes, now[0].hashes, strict=False)
+        if any(t.grad is not None and old != new for t, old, new in hashes):
+            remedy = "change the weights after the optimizer's step"
+            add_objection("early-change", "trainer", self.explain("the model"), remedy)
+        else:
             self.note("the model")
 
     def note(self, what: str) -> None:
-        self.adapter.hooks.state.add_note(
+        self.adapter.hooks.state.add_note(self.explain(what))
+
+    def explain(self, what: str) -> str:
+        return (
             f"trainer changes {what} in {' or '.join(self.hooks)}, before the last backward pass of "
             "a step; the job makes the change after it, so gradients differ from the trainer's"
         )

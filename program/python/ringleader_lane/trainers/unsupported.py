@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, cast
 
 from torch.utils import data
 
-from ..core.errors import Refused
 from ..core.messages import Plan
+from ..core.objections import Objected, Objection, make_objection, take_objections
 from .batchdata import has_own_batches
 from .hooks.batches import Batches
 from .orders import count_replicas, name_order
@@ -23,12 +23,16 @@ DERIVE = "job init --from-trainer writes the trainer's own fields"
 
 
 class Unsupported:
-    """Compares a trainer with its job. Each objection has a name that the job can waive."""
+    """Compares a trainer with its job, and objects to its arguments, hooks and callbacks by name.
+
+    Unlike the other waivers, that of such a name changes what the job calls. So the opening cannot
+    continue without it, and a run that has begun cannot add it.
+    """
 
     def __init__(self, plan: Plan) -> None:
         self.plan = plan
         self.steps = self.steps_per_epoch = 0  # of the job; 0 until its data is open
-        self.found: dict[str, str] = {}
+        self.found: dict[str, Objection] = {}
         self.notes: list[str] = []
 
     def is_waived(self, name: str) -> bool:
@@ -37,7 +41,12 @@ class Unsupported:
     def add(self, name: str, reason: str, waiver: str = "the job ignores it") -> None:
         """waiver says what happens if the job waives the name."""
         if not self.is_waived(name):
-            self.found[name] = f"{reason}; if it is waived, {waiver}"
+            self.found[name] = make_objection(
+                name,
+                "trainer",
+                f"trainer has {name} ({reason})",
+                f"change that; if it is waived, {waiver}",
+            )
 
     def add_difference(self, name: str, reason: str, waiver: str) -> None:
         """Is add for a job that was derived from its trainer. Other jobs get a note."""
@@ -49,13 +58,7 @@ class Unsupported:
     def refuse(self) -> None:
         """Raises one error that has all objections, if there are any."""
         if self.found:
-            listed = ", ".join(f"{name} ({reason})" for name, reason in self.found.items())
-            names = ", ".join([*self.plan["waive"], *self.found])
-            raise Refused(
-                f"trainer has what the job would not honour: {listed}; change that, or train "
-                f"without it: what.program.waive: [{names}]",
-                "trainer",
-            )
+            raise Objected([*self.found.values(), *take_objections()])
 
     def mute_waived(self, value: object, base: type, called: Collection[str]) -> list[str]:
         """Takes the waived methods from an object, unless they are among those that are always

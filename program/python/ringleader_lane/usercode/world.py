@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from types import FrameType, ModuleType
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from ..core.corrections import WORLD_SIZE, needs_correction
 from ..core.libraries import LIGHTNING
 from ..core.messages import SiteNote
 from ..core.patching import identify, rebind_functions, replace_attributes
@@ -65,6 +66,11 @@ SINGLE = (
         for package, name in itertools.product(LIGHTNING, OF_STRATEGY)
     ),
 )
+# Those of SINGLE that answers_size corrects.
+ANSWERED = (
+    *("PartialState.num_processes", "AcceleratorState.num_processes"),
+    *(f"{UTILITIES}.total_processes_number", "SingleDeviceStrategy.world_size"),
+)
 # Modules of Lightning, and their classes of which DDP's strategy is an instance, unlike a job's.
 PARALLEL = ("strategies.parallel", "ParallelStrategy"), ("strategies.ddp", "DDPStrategy")
 # Functions of torch.distributed that need a group, but no values from its other processes.
@@ -82,6 +88,7 @@ class World:
     size: ClassVar[int] = 0  # 0: the user's code gets what the library says
     examples: ClassVar[int] = 0  # of a step
     has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
+    has_answered: ClassVar[bool] = False  # the user's code has got size from one of VARIABLES
     asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
     ranks: ClassVar[set[str]] = set()  # the lines that have read the rank
     # The calls that have asked for other processes, by stack: a file to name, or "" for none.
@@ -131,11 +138,24 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
             is_right = name == "parallel_mode" and line.origin.package in SUPPLIERS
             with contextlib.suppress(AttributeError):
                 is_right |= name in SIZES and World.size in (0, plain(*arguments))
+            if not is_right and what in ANSWERED and answers_size(line, name):
+                return World.size
             if not is_right:
                 record_read(line, "len" if name == "__len__" else name, what)
         return plain(*arguments, **keywords)
 
     setattr(kind, name, found.getter(call) if isinstance(found, property) else call)
+
+
+def answers_size(line: SourceLine, name: str) -> bool:
+    """Tells whether a line gets the number of processes where its library would say 1.
+
+    A line that only shows the number, or forms a group with it, stays alone. So do the public
+    packages that supply models and trackers, which would go on to use that group.
+    """
+    if World.size < 2 or World.has_group or line.origin.package in SUPPLIERS:
+        return False
+    return not is_only_shown(line, name) and needs_correction(WORLD_SIZE)
 
 
 def record_read(line: SourceLine, name: str, what: str) -> None:
@@ -293,18 +313,34 @@ def list_copied(frame: FrameType) -> list[str]:
 
 @functools.cache
 def watch_variables() -> None:
-    """A launcher would set VARIABLES, and Accelerate would then form a group of its own."""
+    """Answers for VARIABLES. If they were really set, Accelerate would form a group of its own."""
     kind: Any = type(os.environ)
     plain, is_compiling = kind.__getitem__, find_compile_test()
 
+    def is_missing(environment: Any, name: str) -> bool:
+        with contextlib.suppress(KeyError):
+            plain(environment, name)
+            return False
+        return True
+
     def read(environment: Any, name: str) -> object:
         if name in VARIABLES and not is_compiling() and not find_caller().is_library():
-            record_read(find_calling_line(), name, f"the variable {name}")
+            line = find_calling_line()
+            is_removed = sys._getframe(1).f_code.co_name == "pop"
+            if is_missing(environment, name) and not is_removed and answers_size(line, name):
+                World.has_answered = True
+                return str(World.size)
+            record_read(line, name, f"the variable {name}")
         elif name in RANK_VARIABLES and not is_compiling():
             # Installed packages read these to choose a device, or to find out who logs.
             line = find_calling_line()
             if not line.origin.is_library() and not is_installed(line.origin.path):
                 record_read(line, name, "")
+            # Code that has seen several processes may index the environment without a default.
+            has_default = sys._getframe(1).f_globals.get("__name__") in RELAYS
+            is_expected = World.has_answered and not has_default and not line.origin.is_library()
+            if is_expected and is_missing(environment, name):
+                return "0"
         elif name == "PATH" and not is_compiling() and not find_caller().is_library():
             World.asked.update(f"the variable {n}" for n in list_copied(sys._getframe(1)))
         return plain(environment, name)

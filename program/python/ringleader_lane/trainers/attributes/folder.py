@@ -11,11 +11,14 @@ MARK = "\0folder"  # stands for the path in a state
 
 class Folder:
     path: ClassVar[str] = ""  # empty: the program is no script
+    logs: ClassVar[str] = ""  # stands for log_dir of Lightning's logger; empty: path does
     is_temporary: ClassVar[bool] = False
     saved: ClassVar[str] = ""  # see make_checkpoint
 
 
 def hide_folder(text: str) -> str:
+    if Folder.is_temporary and Folder.logs:  # version 0.13 has one folder, and the same state
+        text = text.replace(Folder.logs, MARK)
     return text.replace(Folder.path, MARK) if Folder.path else text
 
 
@@ -32,10 +35,8 @@ def make_checkpoint(step: int) -> None:
         os.makedirs(Folder.saved, exist_ok=True)
 
 
-def list_files() -> set[str]:
-    """Returns those of a temporary folder, apart from checkpoints."""
-    if not Folder.is_temporary:
-        return set()
-    paths = (os.path.join(at, name) for at, _, names in os.walk(Folder.path) for name in names)
-    relative = (os.path.relpath(path, Folder.path) for path in paths)
-    return {path for path in relative if not path.startswith("checkpoint-")}
+def open_logs(otherwise: str) -> str:
+    """Returns log_dir. A logger would have made that folder by now."""
+    if Folder.logs:
+        os.makedirs(Folder.logs, exist_ok=True)
+    return Folder.logs or otherwise

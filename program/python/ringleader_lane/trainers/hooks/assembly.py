@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..attributes.constants import record_modules
-from ..attributes.folder import list_files
+from ..attributes.written import mark_loaded
 from .checkpoints import CheckpointCodec
 from .checks import UpdateChecks
 from .host import Host
@@ -28,5 +28,5 @@ class Hooks:
         """Ends the loading. Each process has the present values, so no state needs them."""
         record_modules()
         self.tracker.begin()
-        self.checks.first_files = list_files()
+        mark_loaded()
         self.stateless.begin()

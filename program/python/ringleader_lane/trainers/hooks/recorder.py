@@ -7,6 +7,7 @@ import json
 from collections.abc import Iterator, Mapping
 
 from ...core.errors import Refused
+from ...core.objections import add_objection
 from ...torch.private import tree_leaves
 from ..attributes.metrics import lend_metrics, list_updates
 from ..attributes.owners import HOOKS
@@ -80,16 +81,17 @@ class ShardRecorder:
         self.has_figures = has_number and not any(map(self.adapter.is_monitored, logged))
 
     def refuse_scheduling(self) -> None:
-        """A job that was not derived from its trainer only gets a note."""
-        text = (
-            "trainer steps a scheduler in a training step, and a job cannot, since each shard "
-            "would; want that in a hook at the end of the batch"
+        """A job that was not derived from its trainer may waive this."""
+        reason = (
+            "trainer steps a scheduler in a training step, and a job cannot, since each shard would"
         )
+        remedy = "want that in a hook at the end of the batch"
         if self.adapter.plan["nproc"]:
-            raise Refused(text, "trainer")
-        if not self.has_scheduled:
+            raise Refused(f"{reason}; {remedy}", "trainer")
+        add_objection("scheduler-step", "trainer", reason, remedy)
+        if not self.has_scheduled:  # the preflight misses a call that first comes in a later step
             self.has_scheduled = True
-            self.adapter.functions.tell_note(text)
+            self.adapter.functions.tell_note(f"{reason}; {remedy}")
 
 
 def explain_time(place: str) -> str:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
-import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import transformers
 from transformers.trainer_pt_utils import AcceleratorConfig
 
-from ..hooks.batches import Batches
+from ...core.corrections import NAMESAKES, needs_correction
 from ..unsupported import Unsupported
 from . import private
 
@@ -121,21 +120,10 @@ def is_tracker(callback: TrainerCallback) -> bool:
     """Tells whether a callback only reports, to a terminal or to a service."""
     modules = [kind.__module__ for kind in type(callback).__mro__]
     is_integration = any(name.startswith("transformers.integrations") for name in modules)
-    return is_integration or type(callback).__name__ in SHOWING
-
-
-def note_saves(arguments: Any, steps: int, batches: Batches, has_best: bool) -> list[str]:
-    """Names the checkpoints that a script's Trainer would leave, and a run does not."""
-    strategy, every = arguments.save_strategy, arguments.save_steps
-    period = {"no": math.inf, "best": 1, "epoch": batches.steps_per_epoch}.get(
-        getattr(strategy, "value", strategy)
-    )
-    period = period or (every * steps if every < 1 else every) or math.inf
-    left = min(math.ceil(steps / period), arguments.save_total_limit or math.inf)
-    kept = ["best"] * has_best + ["last"] * (strategy != "best")
-    text = f"trainer would leave more checkpoints in output_dir; a run writes the {' and the '.join(kept)}"
-    text += "; checkpoint export --dir converts any of the job's own checkpoints"
-    return [text] if left > len(kept) else []
+    if is_integration or type(callback).__name__ not in SHOWING:
+        return is_integration
+    # Version 0.13 also skips a class of the user's that only has such a name.
+    return modules[0].startswith("transformers.") or not needs_correction(NAMESAKES)
 
 
 def describe_stop(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import abc
 import contextlib
 import inspect
 from collections.abc import Iterator
@@ -22,6 +23,7 @@ from .logs import Logged
 
 if TYPE_CHECKING:
     import lightning.pytorch as pl
+    from lightning.pytorch.callbacks import ModelCheckpoint
 
 IN_SHARDS = (
     *("on_before_batch_transfer", "transfer_batch_to_device", "on_after_batch_transfer"),
@@ -63,6 +65,17 @@ class LightningBase(Adapter):
             self.own_hooks += list_hooks(
                 self.unsupported, self.datamodule, library.LightningDataModule
             )
+
+    @abc.abstractmethod
+    def find_period(self) -> int | None:
+        """Returns the steps between two validations of Lightning, or None if they vary."""
+
+    @abc.abstractmethod
+    def list_savers(self) -> list[ModelCheckpoint]: ...
+
+    @abc.abstractmethod
+    def find_best(self) -> dict[str, str] | None:
+        """Returns how.checkpoint.best for the first ModelCheckpoint that has a monitor."""
 
     def check_form(self) -> None:
         """Refuses what no job can waive."""

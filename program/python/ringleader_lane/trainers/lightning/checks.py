@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import inspect
 from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
+from ...core.corrections import NAMESAKES, needs_correction
 from ...core.messages import Plan
+from ...core.objections import add_objection
 from ..unsupported import Unsupported, list_overridden
 from . import private
-
-if TYPE_CHECKING:
-    from lightning.pytorch.callbacks import ModelCheckpoint
 
 # These hooks run before the training, in a shard, or in a validation. They need no state of their
 # own unless they are seen to have an effect, and no job can waive them.
@@ -143,19 +142,20 @@ def choose_callbacks(unsupported: Unsupported, callbacks: list[Any], base: type)
         elif names.intersection(UNFIT):
             reason = "a callback that decides by the clock or by other steps than the job's"
             unsupported.add(kind.__name__, reason, "it is not called")
+        elif "Checkpoint" in names and is_own_saver(callback, names, base):
+            add_objection(
+                f"checkpoints:{kind.__name__}",
+                "trainer",
+                f"trainer has a {kind.__name__}, a Checkpoint whose hooks the job does not call",
+                "derive it from Callback or from ModelCheckpoint",
+            )
         elif names.intersection(SHOWING):
             if not is_library_class(kind):
                 unsupported.notes.append(
                     f"trainer has a {kind.__name__}, which the job does not call: it has its own "
                     "checkpoints and shows its own progress"
                 )
-        elif namesake := find_namesake(kind):
-            unsupported.notes.append(
-                f"trainer has a {kind.__name__}, which the job does not call, because "
-                f"{namesake.__module__}.{namesake.__name__} is named like a callback of Lightning "
-                "that only shows or saves; to have it called, rename that class"
-            )
-        else:
+        elif not has_namesake(kind) or needs_correction(NAMESAKES):
             unsupported.mute_waived(callback, base, ())
             chosen.append(callback)
     return chosen
@@ -170,27 +170,20 @@ def name_library_classes(callback: object) -> set[str]:
     return {kind.__name__ for kind in type(callback).__mro__ if is_library_class(kind)}
 
 
-def find_namesake(kind: type) -> type | None:
-    """Returns a base class that only has the name of one of SHOWING.
+def is_own_saver(callback: object, names: set[str], base: type) -> bool:
+    """Tells whether a callback saves in hooks of the user's, and not as a ModelCheckpoint."""
+    hooks = {name for name in list_overridden(callback, base) if name.startswith("on_")}
+    is_library = "ModelCheckpoint" in names or is_library_class(type(callback))
+    return not is_library and bool(hooks - {"on_exception"})
 
-    Version 0.13 skips such a callback, and a job must get the same weights on its workers.
+
+def has_namesake(kind: type) -> bool:
+    """Tells whether a base class only has the name of one of SHOWING.
+
+    Version 0.13 skips such a callback, and the runs that it has begun must keep their weights.
     """
     bases = (base for base in kind.__mro__ if "lightning" in base.__module__.partition(".")[0])
-    return next((base for base in bases if base.__name__ in SHOWING), None)
-
-
-def note_savers(savers: list[ModelCheckpoint], best: dict[str, str] | None) -> list[str]:
-    """Names what a script's ModelCheckpoints would write, and a run does not."""
-    notes = []
-    for saver in savers:
-        is_ranked = {saver.mode: saver.monitor} == best
-        if saver.monitor and not is_ranked:
-            notes.append(f"a second monitor, {saver.monitor}; its best model is the last one")
-        elif saver.save_top_k == -1:
-            notes.append("save_top_k=-1; a run writes only the best ones and the last")
-        elif is_ranked and private.has_interval(saver):
-            notes.append("an interval; a run chooses the best model among all validations")
-    return [f"trainer has a ModelCheckpoint with {text}" for text in dict.fromkeys(notes)]
+    return any(base.__name__ in SHOWING for base in bases)
 
 
 def describe_stop(library: ModuleType, callback: Any) -> dict[str, object] | None:

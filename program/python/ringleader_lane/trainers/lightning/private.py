@@ -253,6 +253,11 @@ def log_hyperparameters(library: ModuleType, trainer: pl.Trainer) -> None:
 # ModelCheckpoint.
 
 
+def read_intervals(saver: ModelCheckpoint) -> tuple[int, int, bool]:
+    """Returns the steps and the epochs between two saves, and whether the clock decides instead."""
+    return saver._every_n_train_steps, saver._every_n_epochs, bool(saver._train_time_interval)
+
+
 def has_interval(saver: ModelCheckpoint) -> bool:
     is_timed = saver._every_n_train_steps or saver._train_time_interval
     return bool(is_timed) or saver._every_n_epochs != 1
