@@ -61,6 +61,7 @@ with tempfile.TemporaryDirectory() as folder:  # a worker must not leave this bl
     trainer = lightning.Trainer(
         max_epochs=9999,
         callbacks=saver,
+        default_root_dir=options.out,
         logger=CSVLogger(options.out),
         val_check_interval=options.interval,
     )
