@@ -9,8 +9,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/recommender/model"
@@ -29,7 +29,7 @@ func (j Opening) chooseStart(ctx context.Context, w *job.What, m training.Traina
 	from, taken := w.Start.From, *w
 	taken.Start = earlier.Start
 	canTake := earlier.Start.State != "" && (w.Start.State == "" || w.Start.State == earlier.Start.State)
-	namesNoOther := from == "" || place.Of(earlier.Start.From).Within(place.Of(from))
+	namesNoOther := from == "" || runname.MayMean(from, earlier.Start.From)
 	if canTake && namesNoOther && !j.Forks && taken.Digest() == earlier.Digest() {
 		*w = taken
 		return nil, nil
@@ -47,15 +47,16 @@ func (j Opening) chooseStart(ctx context.Context, w *job.What, m training.Traina
 	return notes, nil
 }
 
+// isGone tells whether a source no longer has a model to start from.
 func isGone(err error) bool {
-	return errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, os.ErrNotExist)
+	return errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, os.ErrNotExist) || errors.Is(err, runname.ErrNoResult)
 }
 
 // pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
 // data, and stores its place and state digest in the job. It returns notes for the user.
 func (j Opening) pinStart(ctx context.Context, w *job.What, m training.Trainable) (notes []string, err error) {
 	var skipped strings.Builder
-	c, err := j.Opener.Stores.readCheckpoint(ctx, runstore.Request{Name: runstore.FollowLink(w.Start.From), Warn: &skipped}, true)
+	c, err := j.Opener.Stores.readCheckpoint(ctx, toUse(runstore.FollowLink(w.Start.From), &skipped), true)
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +78,7 @@ func (j Opening) pinStart(ctx context.Context, w *job.What, m training.Trainable
 	if !recordsInputs(c) {
 		rows = model.MoreRows
 	}
+	j.Opener.Waivers = w.Program.Waivers()
 	fit, err := j.Opener.CheckInputs(ctx, c, *w, now, rows)
 	if errors.Is(err, model.ErrRows) {
 		err = fmt.Errorf("%w; want a data set from `ringleader data add`, "+

@@ -23,6 +23,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -287,7 +288,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			"  ringleader checkpoint export run --dir exported --data shop\n" +
 			"  ringleader checkpoint export lora-run --dir adapter --allow-programs",
 	}
-	addRunE(cmd, withNewest(func(cmd *cobra.Command, run foundRun) error {
+	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
 		if (out == "") == (dir == "") {
 			return exitcode.With(exitcode.Usage, errors.New("want either --out FILE or --dir DIR"))
 		}
@@ -297,12 +298,16 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 		if len(set) > 0 && (dir == "" || data != "") {
 			return exitcode.With(exitcode.Usage, errors.New("--set changes how a program is loaded; expected --dir DIR, and no --data"))
 		}
-		opener := run.opener
-		load, written := opener.Stores.LoadCheckpoint, dir+": the model"
-		if dir != "" {
-			load = opener.Stores.LoadCheckpointWithJob
+		url, err := run.findResult()
+		if err != nil {
+			return err
 		}
-		c, err := load(cmd.Context(), run.url, cmd.ErrOrStderr())
+		opener := run.opener
+		load, written := opener.Stores.LoadResult, dir+": the model"
+		if dir != "" {
+			load = opener.Stores.LoadResultWithJob
+		}
+		c, err := load(cmd.Context(), url, cmd.ErrOrStderr())
 		if err == nil && len(set) > 0 {
 			err = setFromHere(&c.Job, set)
 		}
@@ -312,7 +317,7 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
 		} else if err == nil {
 			var n int
-			n, err = runs.ExportStateDict(cmd.Context(), opener.Stores, c, out, cmd.ErrOrStderr())
+			n, err = runs.ExportStateDict(cmd.Context(), opener, c, out, cmd.ErrOrStderr())
 			written = fmt.Sprintf("%s: %d tensors", out, n)
 			if err == nil {
 				noteSafetensors(out)
@@ -322,8 +327,9 @@ users' histories, for the PyTorch module in ringleader.pinnerformer.`,
 			err = cli.PrintValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
 		}
 		return err
-	}))
+	})
 	f := cmd.Flags()
+	cli.AddWaiveFlag(cmd, &opener.Waivers, objection.PartialModel)
 	f.StringVar(&out, "out", "", "FILE: new file to write")
 	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export, or for --data")
 	f.StringVar(&data, "data", "", "URL: data set whose items and users are exported with a PinnerFormer")

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/app/cli"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // prepareRuns lets a command that reads runs by their URLs take ids and keys too. It replaces each
@@ -20,6 +22,10 @@ func prepareRuns(cmd *cobra.Command) {
 	}
 	var cluster clusterFlags
 	cluster.registerFlags(cmd)
+	// A command with these flags may run a program on a data set.
+	if cmd.Flags().Lookup("allow-programs") != nil && cmd.Flags().Lookup("data") != nil {
+		cli.AddWaiveFlag(cmd, &opener.Waivers, objection.OtherImport)
+	}
 	cli.PrepareFlags(cmd.Flags())
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -27,6 +33,11 @@ func prepareRuns(cmd *cobra.Command) {
 		defer func() { coordinators.close(); opener = before }()
 		var missing error
 		resolve := func(name string) (string, error) {
+			parsed := runname.Parse(name)
+			followsNewest := cmd.Annotations[cli.FollowsRuns] != "" && parsed.Kind == runname.ByRecency
+			if followsNewest { // the command looks the checkpoint up again and again
+				name = parsed.Run
+			}
 			found, err := coordinators.findRun(cmd.Context(), name)
 			if err != nil {
 				return "", err
@@ -35,10 +46,13 @@ func prepareRuns(cmd *cobra.Command) {
 				opener.Stores.Relayed = append(opener.Stores.Relayed, found.relayed)
 			}
 			missing = errors.Join(missing, found.missing)
-			if cmd.Annotations[cli.FollowsRuns] != "" && found.job.GetEndedMs() == 0 {
-				return found.url, nil
+			switch {
+			case followsNewest && found.job.GetEndedMs() == 0:
+				return found.url + parsed.Suffix, nil
+			case followsNewest, cmd.Annotations[cli.TakesUnfinished] != "":
+				return found.findNewest()
 			}
-			return found.findNewest()
+			return found.findResult()
 		}
 		if args, err = replaceRuns(cmd, args, resolve); err != nil {
 			if v := cli.JSONOf(cmd); v != nil && !v.IsSwitch() {

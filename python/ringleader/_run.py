@@ -3,7 +3,7 @@
 import json
 import os
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -77,29 +77,40 @@ class Run:
         It has `digest`, `state_dict` and `arrays`, and `resume` and `start_from` take it. They
         raise InputError unless the job has `how.checkpoint.best` or `what.stop`, or is no program.
         """
-        best = Run(self.name.rstrip("/").removesuffix("/step-best") + "/step-best")
-        best._env = self._env
-        return best
+        return self._select("/step-best")
+
+    def last(self) -> "Run":
+        """Returns the newest checkpoint, also of a run that has failed or still trains.
+
+        It has the same methods as `best`, and `resume` and `start_from` take it.
+        """
+        return self._select("/step-last")
 
     def digest(self) -> str:
         """Returns the state digest of the newest checkpoint. Equal digests mean equal bits."""
         return cast(str, self._ask("checkpoint digest")["state_digest"])
 
-    def state_dict(self) -> "dict[str, torch.Tensor]":
-        """Returns the model of the newest checkpoint for `load_state_dict`. It needs PyTorch.
+    def state_dict(self, *, waive: Iterable[str] = ()) -> "dict[str, torch.Tensor]":
+        """Returns the trained model for `load_state_dict`. It needs PyTorch.
 
         The tensors are on the CPU, and have the names, shapes and types of the model's own.
+
+        Args:
+            waive: names of objections to go on despite, such as "partial-model".
+
+        Raises:
+            InputError: the run has not succeeded. `last` has its newest state.
         """
         from safetensors.torch import load_file
 
-        return self._load_model(load_file)
+        return self._load_model(load_file, waive)
 
-    def arrays(self) -> "dict[str, np.ndarray[Any, Any]]":
+    def arrays(self, *, waive: Iterable[str] = ()) -> "dict[str, np.ndarray[Any, Any]]":
         """Returns the tensors of `state_dict` as NumPy arrays, and needs no PyTorch.
 
         A bfloat16 tensor becomes float32, unless JAX or ml_dtypes has added that type to NumPy.
         """
-        return self._load_model(load_arrays)
+        return self._load_model(load_arrays, waive)
 
     def export_pinnerformer(self, dir: StrPath, data: StrPath, *, as_of: str = "end") -> None:
         """Writes the model and its inputs to a new directory, for `ringleader.pinnerformer`.
@@ -110,10 +121,17 @@ class Run:
         """
         self._ask("checkpoint export", dir=dir, data=data, as_of=as_of)
 
-    def _load_model(self, load: Callable[[Path], T]) -> T:
+    def _select(self, suffix: str) -> "Run":
+        run = self.name.rstrip("/").removesuffix("/step-best").removesuffix("/step-last")
+        selected = Run(run + suffix)
+        selected._env = self._env
+        return selected
+
+    def _load_model(self, load: Callable[[Path], T], waive: Iterable[str]) -> T:
         with tempfile.TemporaryDirectory(prefix="ringleader-") as folder:
             file = Path(folder, "model.safetensors")
-            self._ask("checkpoint export", out=file)
+            names = [waive] if isinstance(waive, str) else list(waive)
+            self._ask("checkpoint export", out=file, waive=names)
             return load(file)
 
     def _ask(self, command: str, **flags: Any) -> Any:
