@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // listRewritten returns the dates whose files of impressions are not those of the old data set.
@@ -57,6 +58,7 @@ func TestOnlyChangedDaysAreWritten(t *testing.T) {
 }
 
 func TestRowsGiveOneDigestInAnyOrder(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	later := pagelog.SelectDays(pageRows, 8, 12)
 	first := importFirstDays(t).mustAdd(t, pagelog.FormatActions(later), importer.AddOptions{})
@@ -91,6 +93,7 @@ func TestANewColumnIsMissingOnEarlierDays(t *testing.T) {
 }
 
 func TestLongRequestsAreSplit(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	long := make([]pagelog.Row, 2500)
 	for i := range long {
@@ -107,6 +110,7 @@ func TestLongRequestsAreSplit(t *testing.T) {
 }
 
 func TestTheLastDayIsHeldOutOnce(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	trial := importFirstDays(t).mustAdd(t, "", importer.AddOptions{Options: importer.Options{RankCut: importer.CutLastDay}})
 	if r := trial.Meta().Ranking; r.UntilMS-r.CutMS != pagelog.DayMS || r.UntilMS != r.Archive.Days[7].LastMS+1 {
@@ -133,6 +137,7 @@ func TestSplitRandomLabels(t *testing.T) {
 }
 
 func TestWhereRemovesTheImpressionsOfItsUsers(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	o := pageOptions(t, pagelog.SelectDays(pageRows, 0, 8))
 	o.RankCut, o.RankUntil, o.Where = importer.CutAtEnd, "", "user <> 'c1'"
