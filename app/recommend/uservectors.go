@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -26,6 +27,7 @@ type VectorOptions struct {
 	Out        string                // a local folder
 	Name       string                // of the vectors
 	Device     devices.DeviceOptions // the zero value is the CPU
+	Waivers    objection.Waivers
 }
 
 // AddUserVectors is AddVectors on the CPU.
@@ -68,6 +70,11 @@ func (o *VectorOptions) writeCopy(ctx context.Context, opener open.Opener, dir s
 		return meta, err
 	}
 	if leak := meta.DescribeLeak(o.Name, f.trainedUntilMS); leak != "" {
+		reason := fmt.Sprintf("the model has trained on actions up to %s, which are the labels of the requests from %s on",
+			dataset.FormatTime(f.trainedUntilMS), dataset.FormatTime(meta.WindowStartMS()))
+		if err := o.Waivers.Check(objection.SeenLabels.Object(reason, "use a model that was trained on the import")); err != nil {
+			return meta, err
+		}
 		fmt.Fprintln(warn, "warning:", leak)
 	}
 	dev, err := openDevice(o.Device, warn)

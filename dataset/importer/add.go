@@ -140,6 +140,7 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	a.options.RequestTime = had.RequestTime
 	a.options.RequestFormat = had.RequestFormat
 	a.options.RankCut = had.RankCut
+	a.options.WaivesLate = had.WaivesLate
 	a.options.RoundVectors = o.RoundVectors || had.RoundVectors
 	if old.Growth != nil { // an exception for one day must not hide the faults of later days
 		a.options.SkipBad, a.options.AllowFuture = had.SkipBad, had.AllowFuture

@@ -3,8 +3,10 @@ package importer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -123,7 +125,10 @@ func (a *addition) chooseFromFolder(ctx context.Context, g *growth, folder strin
 		}
 		path := filepath.Join(folder, name)
 		size, hash, err := measureSource(ctx, path)
-		if err != nil {
+		if _, isAdded := record.Sizes[name]; isAdded && (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
+			say("logs", "%s cannot be read any more, and stays as it was added", name)
+			continue
+		} else if err != nil {
 			return nil, err
 		}
 		hashBefore := cmp.Or(hashes[name], hash)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // Options of an import. A column may also be a DuckDB expression over the source's columns:
@@ -111,6 +112,8 @@ type Options struct {
 	AllItems    bool
 	AllowFuture bool // accept times later than Now
 	Now         time.Time
+
+	Waivers objection.Waivers
 
 	Memory  string // limit of DuckDB's memory: "4GB"; empty: 80 % of the machine's
 	Threads int    // of DuckDB; 0: one for each core

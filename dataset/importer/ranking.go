@@ -9,7 +9,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
@@ -19,12 +18,13 @@ import (
 
 // rankingWriter gives a complete data set its requests, in an import and in an addition alike.
 type rankingWriter struct {
-	db       *database
-	o        *Options
-	table    shownTable
-	hasRows  bool // the table impressions exists
-	source   impressions.Source
-	surfaces []int32 // the source's number of each row of the table shown_surfaces
+	db         *database
+	o          *Options
+	table      shownTable
+	hasRows    bool // the table impressions exists
+	source     impressions.Source
+	waivesLate bool    // see stored.WaivesLate
+	surfaces   []int32 // the source's number of each row of the table shown_surfaces
 
 	words *standin.Words // nil: texts do not place items
 	// findStored returns what an old data set of version 2 has of an item and does not owe to
@@ -100,9 +100,10 @@ func (w *rankingWriter) writeRanking(ctx context.Context, dir string, m *dataset
 	s.Tables.HasOwnVectors = !standin.Made(m)
 	s.Tables.HasUnchosenItems = w.o.AllItems
 	s.Tables.DescribeItems = func(items []dataset.Item) error { return w.describeItems(ctx, m, items) }
-	s.Report = func(summary *impressions.Outcome) []string {
+	s.Report = func(summary *impressions.Outcome) ([]string, error) {
 		w.report(summary)
-		return db.decisions
+		err := w.checkLateImpressions(&summary.Leak)
+		return db.decisions, err
 	}
 	meta, err := impressions.Write(ctx, dir, db.dir, s)
 	if err != nil {
@@ -264,12 +265,5 @@ func (w *rankingWriter) warnAboutLabels(s *impressions.Outcome) {
 	if c := s.UnknownClickers; 4*c.Impressions > s.Leak.Labelled {
 		warn("%d of %d impressions with a label are of users without any action, such as %q; do both logs have the same ids of users?",
 			c.Impressions, s.Leak.Labelled, c.Example)
-	}
-	if leak := &s.Leak; leak.IsLikely() {
-		shift := w.o.RequestShift - time.Duration(leak.FindOffset(.99))*time.Second
-		warn(strings.TrimPrefix(dataset.LabelLeakPrefix, "warning: ")+"for %d of %d impressions with a label, it has the user's action on the item only before the request, usually %v before it. "+
-			"The ranker would read its own labels, and its figures would be too high. If the clocks differ, correct the log with --time; "+
-			"otherwise --request-shift=%v moves the requests in front of these actions",
-			leak.EarlyLabelled, leak.Labelled, time.Duration(leak.FindOffset(.5))*time.Second, shift)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
@@ -275,9 +276,16 @@ func TestImpressionsAfterTheirClicksAreReported(t *testing.T) {
 	}
 	o := pageOptions(t, pageRows)
 	o.Requests = pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(late))
-	leaks := new(imported(t, o).Meta()).ListLabelLeaks()
-	if len(leaks) != 1 || !strings.Contains(leaks[0], "usually 30s before") || !strings.Contains(leaks[0], "--request-shift=-30s") {
-		t.Errorf("the import reports %q", leaks)
+	_, err := importer.Import(t.Context(), o)
+	if found := objection.List(err); len(found) != 1 || !strings.Contains(found[0].Reason, "usually 30s before") || !strings.Contains(found[0].Remedy, "--request-shift=-30s") {
+		t.Errorf("the import gives %v", err)
+	}
+	waived := o
+	waived.Waivers = objection.OfFlags([]string{"late-impressions"})
+	waived.Requests = pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(pagelog.SelectDays(late, 0, 9)))
+	next := importer.Options{Requests: pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(pagelog.SelectDays(late, 9, 12)))}
+	if leaks := new(importShop(t, waived).mustAdd(t, "", importer.AddOptions{Options: next}).Meta()).ListLabelLeaks(); len(leaks) != 1 {
+		t.Errorf("a day after the waiver, the data set notes %q", leaks)
 	}
 	o.RequestShift, o.Out = -30*time.Second, o.Out+"-shifted"
 	if leaks := new(imported(t, o).Meta()).ListLabelLeaks(); leaks != nil {

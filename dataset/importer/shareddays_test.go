@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -146,4 +147,20 @@ func TestWhereRemovesTheImpressionsOfItsUsers(t *testing.T) {
 	s = s.mustAddPages(t, []pagelog.Row{robot}, importer.AddOptions{})
 	s = s.mustAddPages(t, append(pagelog.SelectDays(pageRows, 8, 9), robot), importer.AddOptions{})
 	expectRows(t, s.Dataset, slices.DeleteFunc(pagelog.SelectDays(pageRows, 3, 9), func(r pagelog.Row) bool { return r.User == "c1" }))
+}
+
+func TestADayWithoutItsLabelGetsAnObjection(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	s := importFirstDays(t)
+	broken := pagelog.SelectDays(pagelog.Draw(2, 100), 8, 10)
+	for i := range broken {
+		broken[i].Click = broken[i].Click && broken[i].Day() == 8
+	}
+	_, err := s.addPages(t, broken, importer.AddOptions{})
+	if found := objection.List(err); len(found) != 1 || found[0].Name != "vanished-label:click" || !strings.Contains(found[0].Reason, pagelog.Date(9)) {
+		t.Errorf("the addition gives %v", err)
+	}
+	s.mustAddPages(t, broken[len(broken)-50:], importer.AddOptions{}) // so few rows may have no click
+	s.mustAddPages(t, broken, importer.AddOptions{Options: importer.Options{Waivers: objection.OfFlags([]string{"vanished-label:click"})}})
 }

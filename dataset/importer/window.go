@@ -49,6 +49,7 @@ func (db *database) planImport(ctx context.Context, o *Options, m *dataset.Meta)
 		return nil, err
 	}
 	db.options.rememberRequests(o, &w.table)
+	w.waivesLate = db.options.WaivesLate
 	return w, w.checkImport(ctx)
 }
 
@@ -171,6 +172,10 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 		}
 	}
 	a.options.rememberRequests(&a.Options, &w.table)
+	w.waivesLate = a.options.WaivesLate
+	if err := w.checkVanishedLabels(ctx); err != nil {
+		return nil, err
+	}
 	if !w.hasRows && a.RankCut == "" && a.RankUntil == "" {
 		return w, nil
 	}

@@ -82,7 +82,8 @@ type Source struct {
 	Added        *Representation // a further one; may be nil
 
 	// Report is called when all requests are written, and returns Meta.Import. nil keeps that.
-	Report func(*Outcome) []string
+	// After an error, the folder is no complete data set with impressions.
+	Report func(*Outcome) ([]string, error)
 }
 
 // Continue returns a source that changes nothing of a data set with impressions.
@@ -138,7 +139,9 @@ func Write(ctx context.Context, dir, work string, s *Source) (_ dataset.Meta, er
 	}
 	w.outcome.Ranking, w.outcome.UnreadActions = w.ranking, w.tables.UnreadActions
 	if s.Report != nil {
-		w.tables.Meta().Import = s.Report(&w.outcome)
+		if w.tables.Meta().Import, err = s.Report(&w.outcome); err != nil {
+			return dataset.Meta{}, err
+		}
 	}
 	return w.tables.Seal()
 }

@@ -53,6 +53,16 @@ const (
 	LostOutputs    Kind = "lost-outputs"
 )
 
+// Objections to data.
+const (
+	// LateImpressions: the log has the actions behind the labels before their impressions.
+	LateImpressions Kind = "late-impressions"
+	// VanishedLabel: a day has no impression with a label that was common before.
+	VanishedLabel Kind = "vanished-label:NAME"
+	// SeenLabels: a model of user vectors has trained on the actions that a ranker is to predict.
+	SeenLabels Kind = "seen-labels"
+)
+
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
 // that waives it would get another digest.
 var kinds = []Kind{
@@ -61,6 +71,8 @@ var kinds = []Kind{
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,
 	EarlyChange, HookStructure, HookCheckpoint, LostOutputs,
+
+	LateImpressions, VanishedLabel, SeenLabels,
 }
 
 // Name returns the name of the objection to a subject. A Kind without a placeholder ignores it.

@@ -109,7 +109,7 @@ func TestNightlyRanker(t *testing.T) {
 }
 
 // TestRankerRefusesAndWarns: a ranker refuses an import that lacks one of its features. An
-// embedding model that has trained on the ranker's days causes warnings.
+// embedding model that has trained on the ranker's days needs a waiver, and causes warnings.
 func TestRankerRefusesAndWarns(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -120,7 +120,9 @@ func TestRankerRefusesAndWarns(t *testing.T) {
 		"--rank-cut", shopDay(8), "--out", later)
 	informed, _ := runLocal(t, s.job, "--set", "what.data="+later)
 	const leak = "trained on actions after the cut"
-	out, stderr, err := runProgram(t, "data", "add-vectors", later, "--checkpoint", informed, "--out", s.path("leaking"))
+	addVectors := []string{"data", "add-vectors", later, "--checkpoint", informed, "--out", s.path("leaking")}
+	expectFailure(t, 3, "objection seen-labels", addVectors...)
+	out, stderr, err := runProgram(t, append(addVectors, "--waive", "seen-labels")...)
 	if err != nil || !strings.Contains(out+stderr, leak) {
 		t.Errorf("add-vectors: %v, without a warning:\n%s%s", err, out, stderr)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 func newData(env cli.Env) *cobra.Command {
@@ -148,6 +149,7 @@ model that was trained on the import: a later one has seen the ranker's labels.`
 	f.StringVar(&o.Checkpoint, "checkpoint", "", "RUN: the embedding model (required)")
 	f.StringVar(&o.Name, "name", "pinnerformer", "NAME: name of the new vectors")
 	f.StringVar(&out, "out", "", "URL: the copy: a directory, or s3://BUCKET/PREFIX (required)")
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.SeenLabels)
 	addCacheFlag(cmd, env)
 	cli.AddDeviceFlags(cmd, &o.Device)
 	return cli.AddJSONSwitch(cmd, &asJSON)

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
@@ -103,6 +104,7 @@ out of all later sources.`,
 	f.StringVar(&o.EraseUsers, "erase-users", "", "FILE: ids of users whose rows are removed, now and from later sources")
 	f.StringVar(&o.DailyLogs, "daily-logs", "", "DIR: add the logs in this folder that DATA lacks; their names begin with a date, as in 2025-04-21.csv")
 	addRequestFlags(cmd, &o.Options)
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions, objection.VanishedLabel)
 	f.StringVar(&o.DailyRequests, "daily-requests", "", "DIR: as --daily-logs, for impressions")
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time; end trains on all of them from now on, and last-day keeps the last 24 hours for the evaluation")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")

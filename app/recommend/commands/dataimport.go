@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 func dataImport(env cli.Env) *cobra.Command {
@@ -74,6 +75,7 @@ The same files and options always give the same bytes.`,
 	addLogFlags(cmd, &o, &sqlFile)
 	f := cmd.Flags()
 	addRequestFlags(cmd, &o)
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions)
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time; end trains on all of them, and last-day on all but the last 24 hours (default: half of the time up to --rank-until)")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
 	f.StringVar((*string)(&o.Split), "split", "time", "NAME: what is kept for evaluation: time (actions after --cut, and held-out users) or leave-one-out (each user's last two positives)")
