@@ -18,13 +18,16 @@ import (
 type Provenance struct {
 	Job, State string // the job digest and the state digest, in hexadecimal
 	Step       ringleader.Step
+	// Inputs is Manifest.Inputs for a model whose weights mean nothing without them, or else empty.
+	Inputs string
 }
 
 // The keys under which the metadata of a safetensors header holds a Provenance.
 const (
-	jobKey   = "ringleader.job_digest"
-	stateKey = "ringleader.state_digest"
-	stepKey  = "ringleader.step"
+	jobKey    = "ringleader.job_digest"
+	stateKey  = "ringleader.state_digest"
+	stepKey   = "ringleader.step"
+	InputsKey = "ringleader.inputs"
 )
 
 // Provenance returns what an export of the checkpoint records about its origin.
@@ -34,6 +37,9 @@ func (m *Manifest) Provenance() Provenance {
 
 func (p Provenance) encodeMetadata() map[string]string {
 	metadata := map[string]string{jobKey: p.Job, stateKey: p.State, stepKey: fmt.Sprint(int64(p.Step))}
+	if p.Inputs != "" {
+		metadata[InputsKey] = p.Inputs
+	}
 	maps.Copy(metadata, torchMetadata)
 	return metadata
 }

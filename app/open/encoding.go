@@ -77,7 +77,7 @@ func (j Opening) findSource(ctx context.Context, w *job.What) (c *Checkpoint, na
 
 // measureScales completes the inputs of a ranking job as its workers do. in may be nil.
 func (o Opener) measureScales(ctx context.Context, w job.What, in *dataset.RankerInputs) (err error) {
-	if in == nil || in.Encoding == nil {
+	if in == nil || in.Encoding == nil || in.Encoding.Scales != nil {
 		return nil
 	}
 	data, closeData, err := o.OpenData(ctx, w.Data)

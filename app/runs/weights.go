@@ -8,8 +8,10 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -22,15 +24,26 @@ func WriteParams(w io.Writer, c *open.Checkpoint, params []checkpoints.Tensor) e
 // findProvenance also accepts a checkpoint that a Go program has made of a bare state.
 func findProvenance(c *open.Checkpoint) checkpoints.Provenance {
 	if c.Manifest != nil {
-		return c.Manifest.Provenance()
+		p := c.Manifest.Provenance()
+		// The inputs of a ranker have its encoding.
+		if inputs, _ := dataset.ParseInputs(c.Manifest.Inputs); inputs != nil && inputs.Ranker != nil {
+			p.Inputs = string(c.Manifest.Inputs)
+		}
+		return p
 	}
 	return checkpoints.Provenance{Job: c.State.Job.String(), State: c.State.Digest().String(), Step: c.State.Step}
 }
 
 // ImportWeights reads the parameters of a job's model from a safetensors file, writes a checkpoint
 // at step 0 with them, and returns its URL.
-func ImportWeights(ctx context.Context, stores open.Stores, file string, spec job.Spec, m training.Trainable, storeURL, program string) (checkpointURL string, err error) {
-	st, err := readWeights(file, &spec.What, m)
+func ImportWeights(ctx context.Context, opener open.Opener, file string, spec job.Spec, m training.Trainable, storeURL, program string) (checkpointURL string, err error) {
+	manifest := checkpoints.Manifest{Gathered: spec.What.Gathers(), Volatile: checkpoints.Volatile{Program: program}}
+	var st *checkpoints.State
+	if spec.What.Task == recspec.TaskRank {
+		st, manifest.Inputs, err = readRanker(ctx, opener, file, &spec.What, m)
+	} else {
+		st, err = readWeights(file, &spec.What, m)
+	}
 	if err != nil {
 		return "", exitcode.With(exitcode.Input, fmt.Errorf("%s: %w", file, err))
 	}
@@ -38,12 +51,11 @@ func ImportWeights(ctx context.Context, stores open.Stores, file string, spec jo
 	if err != nil {
 		return "", err
 	}
-	store, err := stores.OpenStore(ctx, storeURL)
+	store, err := opener.Stores.OpenStore(ctx, storeURL)
 	if err != nil {
 		return "", err
 	}
 	defer store.Close()
-	manifest := checkpoints.Manifest{Gathered: spec.What.Gathers(), Volatile: checkpoints.Volatile{Program: program}}
 	dir, err := checkpoints.Write(ctx, store, "", st, text, manifest)
 	if err != nil {
 		return "", open.WithStoreCode(err)

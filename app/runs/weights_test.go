@@ -28,7 +28,7 @@ func TestWeights(t *testing.T) {
 	spec.What.Seed++
 	m, err := opener.PinData(t.Context(), &spec)
 	noError(t, err)
-	url, err := ImportWeights(t.Context(), opener.Stores, file, spec, m, filepath.Join(dir, "start"), "test")
+	url, err := ImportWeights(t.Context(), opener, file, spec, m, filepath.Join(dir, "start"), "test")
 	noError(t, err)
 	got, err := opener.Stores.LoadCheckpoint(t.Context(), url, io.Discard)
 	noError(t, err)
@@ -39,7 +39,7 @@ func TestWeights(t *testing.T) {
 	spec.What.Model.Layers = 2
 	m, err = opener.PinData(t.Context(), &spec)
 	noError(t, err)
-	_, err = ImportWeights(t.Context(), opener.Stores, file, spec, m, filepath.Join(dir, "other"), "test")
+	_, err = ImportWeights(t.Context(), opener, file, spec, m, filepath.Join(dir, "other"), "test")
 	if exitcode.Of(t.Context(), err) != exitcode.Input || !strings.Contains(err.Error(), "is missing, the model has it") {
 		t.Errorf("import into another model: %v", err)
 	}

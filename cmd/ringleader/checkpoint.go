@@ -361,7 +361,7 @@ The checkpoint is at step 0. A job that resumes from it trains all of its steps.
 			if err != nil {
 				return err
 			}
-			checkpointURL, err := runs.ImportWeights(cmd.Context(), opener.Stores, args[0], spec, m, out, version)
+			checkpointURL, err := runs.ImportWeights(cmd.Context(), opener, args[0], spec, m, out, version)
 			if err != nil {
 				return err
 			}

@@ -164,3 +164,15 @@ func TestADayWithoutItsLabelGetsAnObjection(t *testing.T) {
 	s.mustAddPages(t, broken[len(broken)-50:], importer.AddOptions{}) // so few rows may have no click
 	s.mustAddPages(t, broken, importer.AddOptions{Options: importer.Options{Waivers: objection.OfFlags([]string{"vanished-label:click"})}})
 }
+
+// All of the day's rows of c2 fail the condition, but c2 is a customer like any other.
+func TestWhereKeepsTheImpressionsOfKnownUsers(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	o := pageOptions(t, pagelog.SelectDays(pageRows, 0, 8))
+	o.RankCut, o.RankUntil = importer.CutAtEnd, ""
+	o.Where = fmt.Sprintf("user <> 'c2' OR CAST(time AS BIGINT) < %d", pagelog.StartMS+8*pagelog.DayMS)
+	cancelled := pagelog.Row{User: "c2", Item: "i1", Page: "p", Click: true, TimeMS: pagelog.StartMS + 8*pagelog.DayMS + 1}
+	s := importShop(t, o).mustAddPages(t, append(pagelog.SelectDays(pageRows, 8, 9), cancelled), importer.AddOptions{})
+	expectRows(t, s.Dataset, append(pagelog.SelectDays(pageRows, 3, 9), cancelled))
+}

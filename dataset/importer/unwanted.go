@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
 // The option where may remove whole users, such as crawlers or the staff. Their impressions must go
@@ -30,7 +33,7 @@ func (db *database) listUnwanted(ctx context.Context, o *Options, user, where *o
 	if err := db.exec(ctx, query); err != nil {
 		return db.nameDamagedFile(ctx, err)
 	}
-	return nil
+	return db.exec(ctx, "DELETE FROM unwanted WHERE u IS NULL")
 }
 
 // listMentioned returns the columns in some options, in small letters. An option may be the name of
@@ -50,6 +53,25 @@ func (db *database) listMentioned(ctx context.Context, options ...string) map[st
 		}
 	}
 	return names
+}
+
+// spareKnownUsers takes the users out of the table unwanted who have actions in an old data set.
+func (db *database) spareKnownUsers(ctx context.Context, old *dataset.Dataset) error {
+	if !db.hasUnwanted {
+		return nil
+	}
+	users := old.ForRanker()
+	if err := users.LoadAll(ctx); err != nil {
+		return err
+	}
+	hasActions := func(id string) bool {
+		u, found := users.FindUser(id)
+		return found && len(users.Actions(u).Item) > 0
+	}
+	_, _, err := db.deleteUsers(ctx, "unwanted", func(id string) bool {
+		return hasActions(id) || hasActions(spelling.Canonical(id))
+	})
+	return err
 }
 
 // dropUnwanted deletes the impressions of the unwanted users who have no other action.

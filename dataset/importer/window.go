@@ -154,6 +154,9 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	if err := a.listRequestSources(ctx, w, g, lastMS); err != nil {
 		return nil, err
 	}
+	if err := db.spareKnownUsers(ctx, g.old); err != nil {
+		return nil, err
+	}
 	if err := w.readTables(ctx, g.isErased); err != nil {
 		return nil, err
 	}

@@ -115,20 +115,23 @@ spec:
               [[ -f /jobs/ranker.yaml ]] || exit 0
               day={{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
               [[ -s /logs/.ranker-$day ]] || cp /logs/.current-data "/logs/.ranker-$day" # a retry keeps its data
+              until=$(ringleader data describe "$(<"/logs/.ranker-$day")" --json | grep '"until_ms"')
+              [[ ! -s /logs/.ranked-until || $until != "$(</logs/.ranked-until)" ]] || exit 0 # no new impression
               if [[ -s /logs/.current-ranker && $(</logs/.current-ranker) != */$day ]]; then
                 ringleader data add "$(<"/logs/.ranker-$day")" --rank-cut last-day --out "s3://data/shop/$day-trial"
                 ringleader job submit /jobs/ranker.yaml "--key=ranker-$day-trial" "--set=how.store=s3://runs/shop-ranker/$day-trial" \
                   "--set=what.data=s3://data/shop/$day-trial" --retry --wait --cancel-on-exit
-                ringleader evaluate "s3://runs/shop-ranker/$day-trial" --against "$(</logs/.current-ranker)" \
-                  --data "s3://data/shop/$day-trial" --require not-worse || case $? in
-                  1 | 3) echo "the published ranker stays" && exit 0 ;; # clearly worse, or no new impression
-                  *) exit 1 ;;
-                esac
+                if ! report=$(ringleader evaluate "s3://runs/shop-ranker/$day-trial" --against "$(</logs/.current-ranker)" \
+                  --data "s3://data/shop/$day-trial" --require not-worse --json); then
+                  [[ $report == *'"verdict": "worse"'* ]] # any other failure fails the night
+                  echo "the published ranker stays" && exit 0
+                fi
               fi
               ringleader job submit /jobs/ranker.yaml "--key=ranker-$day" "--set=how.store=s3://runs/shop-ranker/$day" \
                 "--set=what.data=$(<"/logs/.ranker-$day")" --retry --wait --cancel-on-exit
               echo "s3://runs/shop-ranker/$day" >/logs/.next
               mv /logs/.next /logs/.current-ranker
+              echo "$until" >/logs/.ranked-until
           env: *cluster
           envFrom: [{secretRef: {name: s3-credentials}}]
           volumeMounts:

@@ -80,27 +80,33 @@ submit() {
 
 train() { [[ $model == "$previous" ]] || submit "$job" "$run" "nightly-$day" "$day.trained"; }
 
-# judge_ranker notes whether tonight's ranker has passed. Exit code 1 of evaluate says that it is clearly
-# worse, and 3 that it cannot be compared, as after a day without impressions.
+# find_until DATA prints where the impressions of a data set end.
+find_until() { grep -m1 '"until_ms"' "$SHOP/$1/dataset.json" || echo none; }
+
+# judge_ranker notes whether tonight's ranker has passed. Any other failure of evaluate fails the night.
 judge_ranker() {
   local trial=$SHOP/trials/$day
   if [[ ! -f $trial/data/dataset.json ]]; then
-    add && ringleader data add "$SHOP/$data" --rank-cut last-day --out "$trial/data" || return
+    ringleader data add "$SHOP/$data" --rank-cut last-day --out "$trial/data" || return
   fi
   write_note "$day.trial-data" "trials/$day/data" && submit "$RANKER" "$trial/ranker" "trial-$day" "$day.trial-data" || return
-  ringleader evaluate "$trial/ranker" --against "$SHOP/current-ranker" --data "$trial/data" --require not-worse
-  case $? in
-    0) write_note "$day.verdict" passed ;;
-    1 | 3) echo "the published ranker stays" >&2 && write_note "$day.verdict" failed ;;
-    *) return 1 ;;
-  esac && rm -r "$trial"
+  if ringleader evaluate "$trial/ranker" --against "$SHOP/current-ranker" --data "$trial/data" --require not-worse --json="$trial/report"; then
+    write_note "$day.verdict" passed
+  else
+    grep -q '"verdict": "worse"' "$trial/report" && write_note "$day.verdict" worse
+  fi && rm -r "$trial"
 }
 
 rank() {
   [[ -n ${RANKER:-} ]] || return 0
+  add || return
+  [[ $(find_until "$data") != "$(read_note ranked-until)" ]] || return 0 # no new impression
   if [[ -e $SHOP/current-ranker && -z $(read_note "$day.verdict") ]]; then judge_ranker || return; fi
-  [[ $(read_note "$day.verdict") != failed ]] || return 0
-  submit "$RANKER" "$SHOP/rankers/$day" "ranker-$day" "$day.ranker-data" && write_note "$day.ranker" "rankers/$day"
+  if [[ $(read_note "$day.verdict") == worse ]]; then
+    echo "the published ranker stays" >&2
+  else
+    submit "$RANKER" "$SHOP/rankers/$day" "ranker-$day" "$day.ranker-data" && write_note "$day.ranker" "rankers/$day"
+  fi
 }
 
 # Optional, and only run by name: stored terms take the place of the learned score.
@@ -120,7 +126,10 @@ publish() {
     if has_stale_vectors; then embed || return; fi
   done
   set_link current-data "$data" && set_link current "runs/$model" || return
-  if [[ -f $SHOP/nights/$day.ranker ]]; then set_link current-ranker "$(read_note "$day.ranker")" || return; fi
+  if [[ -f $SHOP/nights/$day.ranker ]]; then
+    set_link current-ranker "$(read_note "$day.ranker")" || return
+    write_note ranked-until "$(find_until "$(read_note "$day.ranker-data")")" || return
+  fi
   write_note published "$day"
 }
 

@@ -165,6 +165,11 @@ func TestRankersOwnTheirEncoding(t *testing.T) {
 	begun, _ := runLocal(t, job, "--set=how.stop_at=2")
 	forked, _ := runLocal(t, job, onLater, "--resume", begun, "--fork", "--set=how.stop_at=4")
 	mustRun(t, "local", "--resume", forked, "--dir", forked)
+	mustRun(t, "checkpoint", "export", started, "--out", s.path("weights.safetensors"))
+	mustRun(t, "checkpoint", "import", s.path("weights.safetensors"), "--job", job, onLater, "--out", s.path("imported"))
+	if !slices.Equal(readEdges(s.path("imported")), readEdges(first)) {
+		t.Error("an export and an import have lost the encoding")
+	}
 	if digestOf(t, fresh) != digestOf(t, killed) || digestOf(t, resumed) != digestOf(t, started) {
 		t.Error("the workers, a kill or a resume have changed the weights")
 	}

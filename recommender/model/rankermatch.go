@@ -3,7 +3,6 @@ package model
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/recommender/model/internal/likeness"
@@ -45,7 +44,8 @@ func (m *Ranker) NewRankerCatalogue(ctx context.Context, d *dataset.Dataset) (*R
 		return nil, fmt.Errorf("read items: they have %d different interests, the data set says %d",
 			len(names), m.sizes.interests)
 	}
-	c.interest = append(interest, m.chooseNewInterest(interest, names))
+	// A ranker without a row for new items has no valid score for them, so any row will do.
+	c.interest = append(interest, int32(len(names)-1+countNewItemRows(m.encoding)))
 	if v, ok := meta.Ranking.FindUser(m.what.User); ok {
 		space, err := d.SpaceVectors(ctx, v)
 		if err != nil {
@@ -61,22 +61,6 @@ func appendNewItem(v dataset.Vectors) dataset.Vectors {
 	v.Replaced = map[int32][]float32{int32(v.Rows): make([]float32, v.Cols)}
 	v.Rows++
 	return v
-}
-
-// chooseNewInterest returns the interest of a new item. A ranker without a row for it gets the
-// empty interest, which is the first of the sorted names, or else the commonest one.
-func (m *Ranker) chooseNewInterest(ofItems []int32, names []string) int32 {
-	if countNewItemRows(m.encoding) > 0 {
-		return int32(len(names))
-	}
-	if names[0] == "" {
-		return 0
-	}
-	counts := make([]int, len(names))
-	for _, interest := range ofItems {
-		counts[interest]++
-	}
-	return int32(slices.Index(counts, slices.Max(counts)))
 }
 
 // SetSpace replaces the item vectors in the space of the user vectors. A catalogue that has grown
