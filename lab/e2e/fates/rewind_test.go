@@ -92,6 +92,9 @@ func (c *cluster) waitUntilStored(j *rpcpb.JobInfo, step ringleader.Step, ws ...
 	c.Helper()
 	c.waitAtStep(step, ws...)
 	c.waitForEvent(j, fmt.Sprintf("checkpoint at step %d committed", step/10*10))
+	// The workers hear of the commit after the history has it, and would skip the next checkpoint
+	// until then. The clock moves only when all of them wait.
+	<-time.After(time.Second)
 }
 
 // trainUntil21 starts a worker that stores the steps 10 and 20, and then waits at step 21. It also
