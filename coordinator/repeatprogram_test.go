@@ -13,7 +13,7 @@ func TestKeyOfAnArchivedJobWithoutACorrection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, recorded := range []job.Corrections{job.SetupSeed, job.AllCorrections} {
+	for _, recorded := range []job.Corrections{job.SetupSeed, job.EvaluatedAnnotations + " " + job.SetupSeed, job.AllCorrections} {
 		spec.What.Program.Corrections = recorded
 		text, err := job.Canonical(spec)
 		if err != nil {
