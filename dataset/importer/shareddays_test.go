@@ -161,11 +161,11 @@ func TestADayWithoutItsLabelGetsAnObjection(t *testing.T) {
 	if found := objection.List(err); len(found) != 1 || found[0].Name != "vanished-label:click" || !strings.Contains(found[0].Reason, pagelog.Date(9)) {
 		t.Errorf("the addition gives %v", err)
 	}
-	s.mustAddPages(t, broken[len(broken)-50:], importer.AddOptions{}) // so few rows may have no click
+	s.mustAddPages(t, broken[len(broken)-50:], importer.AddOptions{}) // none by chance
 	s.mustAddPages(t, broken, importer.AddOptions{Options: importer.Options{Waivers: objection.OfFlags([]string{"vanished-label:click"})}})
 }
 
-// All of the day's rows of c2 fail the condition, but c2 is a customer like any other.
+// The condition removes all of the new day for c2, who is a customer like any other.
 func TestWhereKeepsTheImpressionsOfKnownUsers(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
