@@ -31,13 +31,27 @@ class Page(NamedTuple):
 
 def draw_pages() -> list[Page]:
     rng = random.Random(1)
-    appeal = [x for _ in range((DAYS + 1) * STORIES_OF_DAY // 4) for x in rng.sample([3.0, 0.6, 0.6, 0.6], 4)]
+    appeal = [
+        x
+        for _ in range((DAYS + 1) * STORIES_OF_DAY // 4)
+        for x in rng.sample([3.0, 0.6, 0.6, 0.6], 4)
+    ]
     pages = []
     for time in sorted(rng.randrange(DAYS * DAY - 60) for _ in range(DAYS * PAGES_OF_DAY)):
         reader, oldest = rng.randrange(READERS), time * STORIES_OF_DAY // DAY
         stories = rng.sample(range(oldest, oldest + STORIES_OF_DAY), PAGE_SIZE)
-        chances = [0.05 * appeal[s] * (2 if s % SECTIONS == reader % SECTIONS else 1) for s in stories]
-        pages.append(Page(reader, START + time, stories, chances, [rng.random() < chance for chance in chances]))
+        chances = [
+            0.05 * appeal[s] * (2 if s % SECTIONS == reader % SECTIONS else 1) for s in stories
+        ]
+        pages.append(
+            Page(
+                reader,
+                START + time,
+                stories,
+                chances,
+                [rng.random() < chance for chance in chances],
+            )
+        )
     return pages
 
 
@@ -46,51 +60,87 @@ def write_logs(folder: Path, name: str, pages: list[Page]) -> list[str]:
     rows = [(p, s, c) for p in pages for s, c in zip(p.stories, p.clicks, strict=True)]
     actions, shown = folder / f"{name}.csv", folder / f"{name}-shown.csv"
     weather = "".join(f"r{reader},{START + reader},weather\n" for reader in range(READERS))
-    actions.write_text("user,time,item\n" + weather + "".join(f"r{p.reader},{p.time + 20},s{s}\n" for p, s, c in rows if c))
-    shown.write_text("user,time,item,click,section\n" + "".join(f"r{p.reader},{p.time},s{s},{c:d},{s % SECTIONS}\n" for p, s, c in rows))
+    actions.write_text(
+        "user,time,item\n"
+        + weather
+        + "".join(f"r{p.reader},{p.time + 20},s{s}\n" for p, s, c in rows if c)
+    )
+    shown.write_text(
+        "user,time,item,click,section\n"
+        + "".join(f"r{p.reader},{p.time},s{s},{c:d},{s % SECTIONS}\n" for p, s, c in rows)
+    )
     return [str(actions), "--requests", str(shown)]
 
 
 def run(*command: object) -> str:
-    return subprocess.run([str(word) for word in command], check=True, capture_output=True, text=True).stdout
+    return subprocess.run(
+        [str(word) for word in command], check=True, capture_output=True, text=True
+    ).stdout
 
 
 def train(binary: str, folder: Path, logs: list[str]) -> None:
     """Imports the logs into folder/data, and trains folder/ranker."""
-    run(binary, "data", "import", *logs, "--out", folder / "data", "--labels", "click", "--categories", "section", "--holdout", 0,
-        "--cut", START + 2 * DAY, "--rank-cut", START + (DAYS - 2) * DAY, "--rank-until", START + DAYS * DAY)
-    (folder / "job.yaml").write_text(run(binary, "job", "init", "--data", folder / "data", "--task", "rank"))
+    columns = ["--labels=click", "--categories=section", "--holdout=0"]
+    ends = {"cut": 2, "rank-cut": DAYS - 2, "rank-until": DAYS}
+    times = [f"--{name}={START + day * DAY}" for name, day in ends.items()]
+    run(binary, "data", "import", *logs, *columns, *times, "--out", folder / "data")
+    (folder / "job.yaml").write_text(
+        run(binary, "job", "init", "--data", folder / "data", "--task", "rank")
+    )
     run(binary, "local", folder / "job.yaml", "--dir", folder / "ranker", "--workers", 1)
 
 
 def evaluate(binary: str, folder: Path) -> tuple[float, dict[str, Any]]:
     """Returns the observed rate of clicks, and the figures of each ranker."""
-    label = json.loads(run(binary, "evaluate", folder / "ranker", "--data", folder / "data", "--json", "-"))["labels"][0]
+    label = json.loads(
+        run(binary, "evaluate", folder / "ranker", "--data", folder / "data", "--json", "-")
+    )["labels"][0]
     return label["observed_rate"], {figures["name"]: figures for figures in label["rankers"]}
 
 
 @contextlib.contextmanager
 def serve(binary: str, folder: Path, end: int) -> Iterator[str]:
     """Serves the ranker with the data up to a time, and yields its address."""
-    command = [binary, "serve", "--ranker", str(folder / "ranker"), "--data", str(folder / "data"), "--as-of", str(end),
-               "--listen", "127.0.0.1:0", "--deadline", "1m"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server:
+    command = [binary, "serve", f"--ranker={folder}/ranker", f"--data={folder}/data"]
+    command += [f"--as-of={end}", "--listen=127.0.0.1:0", "--deadline=1m"]
+    with subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as server:
         assert server.stdout is not None
         try:
-            yield next(word for line in server.stdout for word in line.replace("=", " ").split() if word.startswith("http://"))
+            yield next(
+                word
+                for line in server.stdout
+                for word in line.replace("=", " ").split()
+                if word.startswith("http://")
+            )
         finally:
             server.terminate()
 
 
-def calibrate_new_stories(url: str, pages: list[Page], first_shown: dict[int, int], known_until: list[int]) -> float:
+def calibrate_new_stories(
+    url: str, pages: list[Page], first_shown: dict[int, int], known_until: list[int]
+) -> float:
     """Returns predicted by expected clicks, on the stories that were not shown before each page's counters."""
     predicted = expected = 0.0
     for page, until in zip(pages, known_until, strict=True):
-        new = {f"s{s}": chance for s, chance in zip(page.stories, page.chances, strict=True) if first_shown[s] >= until}
+        new = {
+            f"s{s}": chance
+            for s, chance in zip(page.stories, page.chances, strict=True)
+            if first_shown[s] >= until
+        }
         if new:
-            body = {"user": f"r{page.reader}", "time_ms": 1000 * page.time, "candidates": list(new),
-                    "features": {"section": [int(story[1:]) % SECTIONS for story in new]}}
-            request = urllib.request.Request(url.rstrip("/") + "/v1/recommend", json.dumps(body).encode(), {"Content-Type": "application/json"})
+            body = {
+                "user": f"r{page.reader}",
+                "time_ms": 1000 * page.time,
+                "candidates": list(new),
+                "features": {"section": [int(story[1:]) % SECTIONS for story in new]},
+            }
+            request = urllib.request.Request(
+                url.rstrip("/") + "/v1/recommend",
+                json.dumps(body).encode(),
+                {"Content-Type": "application/json"},
+            )
             with urllib.request.urlopen(request) as answer:
                 predicted += sum(item["score"] for item in json.load(answer)["items"])
             expected += sum(new.values())
@@ -112,18 +162,29 @@ def main() -> None:
         midnight = START + (DAYS - 2) * DAY
         later = [page for page in pages if page.time >= midnight]
         with serve(o.ringleader, folder, START + DAYS * DAY - 120) as url:
-            hourly = calibrate_new_stories(url, later, first_shown, [page.time // HOUR * HOUR for page in later])
+            hourly = calibrate_new_stories(
+                url, later, first_shown, [page.time // HOUR * HOUR for page in later]
+            )
         today = [page for page in later if page.time < midnight + DAY]
         with serve(o.ringleader, folder, midnight - 1) as url:
             nightly = calibrate_new_stories(url, today, first_shown, [midnight] * len(today))
-        rows = [("hourly data", figures["model"], f"{hourly:.2f}"), ("nightly data", figures["model_nightly"], f"{nightly:.2f}")]
+        rows = [
+            ("hourly data", figures["model"], f"{hourly:.2f}"),
+            ("nightly data", figures["model_nightly"], f"{nightly:.2f}"),
+        ]
         if o.before:
             (folder / "before").mkdir()
             train(o.before, folder / "before", logs)
-            rows.append(("the earlier release", evaluate(o.ringleader, folder / "before")[1]["model"], ""))
-    print("| | page AUC | predicted by observed clicks | by expected clicks, for new stories |\n|---|---|---|---|")
+            rows.append(
+                ("the earlier release", evaluate(o.ringleader, folder / "before")[1]["model"], "")
+            )
+    print(
+        "| | page AUC | predicted by observed clicks | by expected clicks, for new stories |\n|---|---|---|---|"
+    )
     for name, ranker, new in rows:
-        print(f"| {name} | {ranker['page_auc']:.3f} | {ranker['predicted_rate'] / rate:.2f} | {new} |")
+        print(
+            f"| {name} | {ranker['page_auc']:.3f} | {ranker['predicted_rate'] / rate:.2f} | {new} |"
+        )
 
 
 if __name__ == "__main__":
