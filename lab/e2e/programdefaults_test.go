@@ -51,6 +51,7 @@ func expectSuccess(t *testing.T, want string, args ...string) {
 }
 
 func TestProgramsOptimizerIsTheDefault(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	train := writeDescent(t, ownOptimizer)
 	expectSuccess(t, "", append(train, "--stop-at", "2")...)
@@ -66,6 +67,7 @@ func TestProgramsOptimizerIsTheDefault(t *testing.T) {
 }
 
 func TestReductionKeepsASmallGradient(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	// A warm-up of 0 steps and a constant rate let Adam move each weight by 0.001 a step.
 	const small = "scale[np.arange(256) % 16 != 0] = 1e-6\nscale[::16] = 100\n"
