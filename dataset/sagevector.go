@@ -9,9 +9,6 @@ import (
 // PinnerSage is the name of the user vectors that an import computes.
 const PinnerSage = "pinnersage"
 
-// sageHistoryMS is the time before a day whose actions determine the day's PinnerSage vector.
-const sageHistoryMS = pinnersage.MaxAgeDays * dayMS
-
 // SageVector returns the user's PinnerSage vector as of the start of the day (UTC) of a time. items
 // are the content vectors, and positive tells which types of actions choose an item. An import and
 // a server use the same vectors.

@@ -18,8 +18,6 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
-const dayMS = 24 * 60 * 60 * 1000
-
 // VectorOptions are the flags of ringleader data add-vectors.
 type VectorOptions struct {
 	Checkpoint string

@@ -359,7 +359,9 @@ func TestServersShareValkey(t *testing.T) {
 	}
 	waitForLoad()
 	duringLoad(valkey.Kill)
-	edition := &Edition{Data: next, AsOfMS: next.Meta().LastMS, Model: newUntrainedModel(t, next), Ranker: b.Ranker, Done: func(error) {}}
+	trained := *b.Ranker
+	trained.Trained = &dataset.RankerInputs{Encoding: b.pool.Load().ranker.Packer.Encoding()}
+	edition := &Edition{Data: next, AsOfMS: next.Meta().LastMS, Model: newUntrainedModel(t, next), Ranker: &trained, Done: func(error) {}}
 	b.NextEdition = func(context.Context) (*Edition, error) { return edition, nil }
 	duringLoad(func() {
 		if err := b.loadNextEdition(t.Context()); err != nil {
