@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -98,14 +99,29 @@ func (s *site) continueDailyLogs() []string {
 		// Similar items have nearly equal scores, whose order may depend on the processor.
 		fmt.Sprint(slices.Sorted(slices.Values(s.requestItems(ranker, candidates)))),
 	}
-	// Before 0.13, a data set that had gained days described its impressions in a file of its own.
-	described, fields := "market-next/dataset.json", `^\.ranking\.(impressions|requests|labels|counters)`
-	if _, err := os.Stat(filepath.Join(s.dir, "market/growth/ranking.json")); err == nil {
-		described, fields = "market-next/growth/ranking.json", `^\.(impressions|requests|labels|counters)`
-	}
-	observed = append(observed, s.selectValues(s.readFile(described), fields))
+	observed = append(observed, s.describeImpressions())
 	for _, name := range []string{"logs", "imported", "restored", "entered"} {
 		observed = append(observed, s.selectValues(s.readFile("market-next/growth/"+name+".json"), ".*"))
 	}
 	return observed
+}
+
+// describeImpressions returns the counts of the impressions of "market-next", and what the rankers
+// of "market" read of them. The values have the names that they have in "market".
+func (s *site) describeImpressions() string {
+	var meta struct {
+		Ranking map[string]any `json:"ranking"`
+	}
+	noError(s.T, json.Unmarshal([]byte(s.readFile("market-next/dataset.json")), &meta))
+	if archive, isConverted := meta.Ranking["archive"].(map[string]any); isConverted {
+		meta.Ranking["counters"] = archive["former_encoding"].(map[string]any)["counters"]
+	}
+	// Before 0.13, a data set that had gained days described its impressions in a file of its own.
+	var described any = meta
+	if _, err := os.Stat(filepath.Join(s.dir, "market/growth/ranking.json")); err == nil {
+		described = meta.Ranking
+	}
+	text, err := json.Marshal(described)
+	noError(s.T, err)
+	return s.selectValues(string(text), `^(\.ranking)?\.(impressions|requests|labels|counters)`)
 }
