@@ -50,8 +50,8 @@ func (c DataChange) String() string {
 }
 
 // ObjectToDataChanges returns an objection for each file of a program that is known to have other
-// content. That leaves out the files without hashes, which are those of libraries, and all files of
-// a stream, whose parts may grow while it trains.
+// content. It skips libraries' files, which have no hashes, and the files of a stream, whose
+// parts may grow while it trains.
 func ObjectToDataChanges(changes []DataChange, p *job.Program, remedy string) (found []objection.Objection) {
 	for _, c := range changes {
 		if c.hasOtherContent() && c.Now.Blocks != "" && !p.Stream {

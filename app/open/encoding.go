@@ -57,7 +57,7 @@ func (j Opening) pinEncoding(ctx context.Context, w *job.What, r *dataset.Rankin
 }
 
 // findSource returns the checkpoint whose weights a job begins with, and names it for errors. It
-// returns nil if there is none, and leaves it to later checks to report one that is missing.
+// returns nil if the job has no such checkpoint. Later checks report one that is missing.
 func (j Opening) findSource(ctx context.Context, w *job.What) (c *Checkpoint, name string, err error) {
 	if j.Resumed != "" {
 		name = "--resume " + j.Resumed

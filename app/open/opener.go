@@ -42,6 +42,6 @@ type Opener struct {
 	// pinModel replaces the part of PinData that opens the program or the data set. Tests set it.
 	pinModel func(context.Context, *job.Spec) (training.Trainable, error)
 
-	// Waivers are those of the command. A job that is opened has its own.
+	// Waivers come from the command's flags. A job lists its own in its file.
 	Waivers objection.Waivers
 }

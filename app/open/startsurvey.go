@@ -80,8 +80,8 @@ func (st Starter) surveyStore(ctx context.Context, spec job.Spec, r StartRequest
 	return s, nil
 }
 
-// hasTrainerWaivers reports whether a run that a job may continue has the job's waivers, apart from
-// those of objections.
+// hasTrainerWaivers reports whether a run that a job may continue has the job's waivers. It ignores
+// the waivers of objections.
 func (s *survey) hasTrainerWaivers(ctx context.Context, stores Stores, w job.What) bool {
 	hasSame := func(p job.Program) bool { return p.TrainerWaivers() == w.Program.TrainerWaivers() }
 	if s.Resume != "" {

@@ -75,7 +75,8 @@ func (l *localFlags) findOrigins(ctx context.Context) (end func(error) error) {
 		return cmp.Or(url, name)
 	}
 	l.Names.ResumeName, l.Names.StartName = l.Resume, l.start
-	l.Resume, l.start = resolve("resume", l.Resume, foundRun.findNewest), resolve("start-from", l.start, foundRun.findResult)
+	l.Resume = resolve("resume", l.Resume, foundRun.findNewest)
+	l.start = resolve("start-from", l.start, foundRun.findResult)
 	if len(opener.Stores.Relayed) > 0 {
 		l.Missing = cmp.Or(l.Missing, exitcode.With(exitcode.Input, fmt.Errorf(
 			"the workers of this machine cannot read %s; want access to that store, or `ringleader job submit`", opener.Stores.Relayed[0].URL())))

@@ -54,7 +54,8 @@ func openDraftImpressions(ctx context.Context, dir string, m *dataset.Meta) (*dr
 		return nil, fmt.Errorf("ranking.json: %w", err)
 	}
 	err := d.eachFile(ctx, "items", func(c *columnReader) error {
-		ids, texts, interests := c.readTexts("id"), c.readTextsOrEmpty("text"), c.readTextsOrEmpty("interest")
+		ids := c.readTexts("id")
+		texts, interests := c.readTextsOrEmpty("text"), c.readTextsOrEmpty("interest")
 		for i := 0; i < c.Rows() && c.err == nil; i++ {
 			d.catalogue[spelling.Canonical(ids[i])] = dataset.Item{ID: ids[i], Text: texts[i], Interest: interests[i]}
 		}
@@ -199,8 +200,10 @@ func (d *draftImpressions) eachUser(ctx context.Context, items map[string]int32,
 	}
 	err := d.eachFile(ctx, "shown", func(c *columnReader) error {
 		users, times, ids := c.readIDs("user"), c.readIntegers("time_ms"), c.readIDs("item")
-		requests, chunks, surfaces := c.readTextsOrEmpty("request"), c.readTextsOrEmpty("chunk"), c.readTextsOrEmpty("surface")
-		labels, features := c.readLabels(d.Labels), d.readFeatures(c, func(f dataset.ArchiveColumn) bool { return f.InImpressions })
+		requests, chunks := c.readTextsOrEmpty("request"), c.readTextsOrEmpty("chunk")
+		surfaces := c.readTextsOrEmpty("surface")
+		labels := c.readLabels(d.Labels)
+		features := d.readFeatures(c, func(f dataset.ArchiveColumn) bool { return f.InImpressions })
 		for i := 0; i < c.Rows() && c.err == nil; i++ {
 			if users[i] != current {
 				if current != "" && dataset.CompareUsers(current, users[i]) > 0 {
@@ -226,7 +229,8 @@ func (d *draftImpressions) eachUser(ctx context.Context, items map[string]int32,
 // eachItemFeatures implements impressions.Source.EachItemFeatures.
 func (d *draftImpressions) eachItemFeatures(ctx context.Context, use func(string, []float32, []int32) error) error {
 	return d.eachFile(ctx, "items", func(c *columnReader) error {
-		ids, features := c.readTexts("id"), d.readFeatures(c, func(f dataset.ArchiveColumn) bool { return f.InCatalogue })
+		ids := c.readTexts("id")
+		features := d.readFeatures(c, func(f dataset.ArchiveColumn) bool { return f.InCatalogue })
 		for i := 0; i < c.Rows() && c.err == nil; i++ {
 			numbers, categories := features.appendRow(nil, nil, i)
 			c.err = use(ids[i], numbers, categories)

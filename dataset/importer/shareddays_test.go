@@ -20,7 +20,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// listRewritten returns the dates whose files of impressions are not those of the old data set.
+// listRewritten returns the dates whose impressions next does not share with the old data set.
 func listRewritten(t *testing.T, old, next shop) (dates []string) {
 	t.Helper()
 	for _, day := range next.Meta().Ranking.Archive.Days {

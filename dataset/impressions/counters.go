@@ -12,7 +12,7 @@ import (
 // request, so they have nothing that was unknown then. Labels count only from the next day on,
 // because a purchase at noon also labels the impressions of the morning.
 //
-// An impression has the totals of its item, and those of its user. For an hourly encoding, the
+// An impression has its item's totals, and then its user's. For an hourly encoding, the
 // fading counters of both follow, and then the age of the counters and a flag for a new item.
 
 const (

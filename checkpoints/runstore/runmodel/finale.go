@@ -45,7 +45,7 @@ func (m *model) checkFinale(finale Finale) *Violation {
 }
 
 // checkDamagedWeights expects each name to stand for the newest intact checkpoint of its own run,
-// and to fail if there is none.
+// and to fail if that run has no intact checkpoint.
 func (m *model) checkDamagedWeights(damaged ...string) *Violation {
 	for _, checkpoint := range damaged {
 		m.world.Damage(checkpoint, weightsFile)
