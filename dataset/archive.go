@@ -23,6 +23,9 @@ type Archive struct {
 	Categories []ArchiveColumn `json:"categories,omitempty"`
 	// Position names the one among them that has the place on the page. Empty: none.
 	Position string `json:"position,omitempty"`
+	// WindowsMS has for each label the time after an impression in which an action gives it that
+	// label. It is nil unless the data set has pages of a served log.
+	WindowsMS []int64 `json:"windows_ms,omitempty"`
 	// CountedUntilMS is the full hour up to which the counts are complete.
 	CountedUntilMS int64 `json:"counted_until_ms"`
 	Days           []Day `json:"days"`
@@ -97,6 +100,9 @@ func (a *Archive) validate(r *Ranking) error {
 	if r.Tables == nil || len(r.LabelRates) != len(r.Labels) {
 		return errors.New("archive: want tables with it, and a rate for each label")
 	}
+	if a.WindowsMS != nil && (len(a.WindowsMS) != len(r.Labels) || slices.Min(a.WindowsMS) < 0 || slices.Max(a.WindowsMS) > maxTime) {
+		return fmt.Errorf("archive: windows_ms %d: want none, or a time for each label", a.WindowsMS)
+	}
 	if len(a.Numbers) > MaxFeatures || len(a.Categories) > MaxFeatures {
 		return fmt.Errorf("archive: %d numbers and %d categories: want at most %d of each", len(a.Numbers), len(a.Categories), MaxFeatures)
 	}
@@ -124,6 +130,14 @@ func (r *Ranking) ListColumns() (numbers, categories []ArchiveColumn) {
 	}
 	count, _ := r.Features.CountFeatures()
 	return all[:count:count], all[count:]
+}
+
+// ListWindows returns Archive.WindowsMS, or nil.
+func (r *Ranking) ListWindows() []int64 {
+	if r.Archive == nil {
+		return nil
+	}
+	return r.Archive.WindowsMS
 }
 
 // FindColumn returns the index of the column with a name, in any letters, or -1.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -21,9 +22,10 @@ import (
 
 // places says what the flags of a server name at one time.
 type places struct {
-	data, digest  string
-	model, ranker string // runs or checkpoints; empty: none
-	listing       string // dataset.Meta.GrowthKey, which the digest does not cover
+	data, digest string
+	model        string   // run or checkpoint; empty: none
+	rankers      []string // the same for each arm
+	listing      string   // dataset.Meta.GrowthKey, which the digest does not cover
 	// A data set opens without the files of its entry times, which a copy may bring later.
 	missingFiles string
 }
@@ -32,8 +34,9 @@ type places struct {
 type edition struct {
 	server.Edition
 	places
-	data          *present
-	model, ranker *modelSource // nil: none
+	data    *present
+	model   *modelSource   // nil: none
+	rankers []*modelSource // the same for each arm
 }
 
 // editions follows the flags of a server to other data sets and runs. One goroutine uses it at a
@@ -83,11 +86,14 @@ func followPlace(place string) (string, error) {
 }
 
 func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
-	var errs [3]error
+	errs := make([]error, 2)
 	p.data, errs[0] = followPlace(e.options.Data)
 	p.model, errs[1] = followPlace(e.options.Checkpoint)
-	p.ranker, errs[2] = followPlace(e.options.Ranker)
-	if err := cmp.Or(errs[:]...); err != nil {
+	for _, run := range e.options.rankers {
+		place, err := followPlace(run)
+		p.rankers, errs = append(p.rankers, place), append(errs, err)
+	}
+	if err := cmp.Or(errs...); err != nil {
 		return p, err
 	}
 	meta, err := e.opener.ReadDataMeta(ctx, p.data)
@@ -125,11 +131,11 @@ func (e *editions) openFirst(ctx context.Context) error {
 // again only when their files change.
 func (e *editions) loadNext(ctx context.Context) (*server.Edition, error) {
 	p, err := e.findPlaces(ctx)
-	if err != nil || p == e.current.places {
+	if err != nil || reflect.DeepEqual(p, e.current.places) {
 		return nil, err
 	}
 	attempt := fmt.Sprint(p) + stampData(ctx, e.opener.Stores, p.data)
-	for _, run := range []string{p.model, p.ranker} {
+	for _, run := range append([]string{p.model}, p.rankers...) {
 		if run != "" {
 			attempt += " " + stampRun(ctx, e.opener.Stores, run)
 		}
@@ -164,14 +170,14 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 	var first *open.Checkpoint
 	if p.model != "" {
 		next.model = &modelSource{
-			opener: e.followingOpener(), flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
+			opener: e.followingOpener(), flag: "--checkpoint ", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
 			serving: e.current != nil, embeddings: o.Embeddings, score: o.Score,
 		}
 		if first, err = next.model.readNewest(ctx); err != nil {
 			return nil, next.model.nameFlag(err)
 		}
 	}
-	late := p.ranker == "" && !first.Job.What.HasProgram()
+	late := !o.hasRanker() && !first.Job.What.HasProgram()
 	if next.data, err = openPresent(ctx, e.opener, p.data, o.AsOf, late); err != nil {
 		return nil, err
 	}
@@ -181,7 +187,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 		}
 	}()
 	next.Data, next.AsOfMS, next.digest = next.data.Dataset, next.data.asOfMS, next.data.digest
-	if p.ranker != "" {
+	if o.hasRanker() {
 		if err := next.Data.UseKeptRequests(ctx); err != nil {
 			return nil, open.WithStoreCode(fmt.Errorf("--data %s: %w", o.Data, err))
 		}
@@ -194,11 +200,17 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 			return nil, err
 		}
 	}
-	if p.ranker != "" {
-		next.ranker = &modelSource{opener: e.followingOpener(), flag: "ranker", runURL: p.ranker, data: next.Data, ranker: true, warn: e.warn}
-		next.Ranker, err = next.ranker.loadFirst(ctx)
+	next.rankers, next.Rankers = make([]*modelSource, len(p.rankers)), make([]*server.Model, len(p.rankers))
+	for arm, run := range p.rankers {
+		if run == "" {
+			continue
+		}
+		next.rankers[arm] = &modelSource{opener: e.followingOpener(), flag: o.nameRankerFlag(arm), runURL: run, data: next.Data, ranker: true, warn: e.warn}
+		if next.Rankers[arm], err = next.rankers[arm].loadFirst(ctx); err != nil {
+			return nil, err
+		}
 	}
-	return next, err
+	return next, nil
 }
 
 // followingOpener returns an opener for one modelSource: see open.Stores.Following.
@@ -211,8 +223,8 @@ func (e *editions) followingOpener() open.Opener {
 // checkData refuses a data set that lacks what the ranker needs, or most of what the server has.
 func (e *editions) checkData(next *edition) error {
 	m := next.Data.Meta()
-	if next.places.ranker != "" && m.Ranking == nil {
-		return errors.New("it has no ranking requests, from which the counters of --ranker come; import it with --requests")
+	if e.options.hasRanker() && m.Ranking == nil {
+		return errors.New("it has no ranking requests, from which the counters of --ranker come; import it with --requests, or add pages with `data add --served`")
 	}
 	if e.current == nil {
 		return nil
@@ -224,7 +236,7 @@ func (e *editions) checkData(next *edition) error {
 		return fmt.Errorf("it has %d users and %d items, and the server has %d and %d; "+
 			"want a data set with the whole log, from `ringleader data add`, or a new server", m.Users, m.Items, old.Users, offered)
 	}
-	if next.places.ranker != "" && !slices.Equal(m.Ranking.Labels, old.Ranking.Labels) {
+	if e.options.hasRanker() && !slices.Equal(m.Ranking.Labels, old.Ranking.Labels) {
 		return fmt.Errorf("it has the labels %q; want %q, or a new server", m.Ranking.Labels, old.Ranking.Labels)
 	}
 	return nil

@@ -50,7 +50,7 @@ func (o *RecommendOptions) checkOptions() error {
 // show.
 func Recommend(ctx context.Context, opener open.Opener, o RecommendOptions, warn io.Writer, show *progress.Display) (report *serving.ListReport, err error) {
 	share, shares, err := parsePart(o.Part)
-	if err := cmp.Or(err, o.checkOptions()); err != nil {
+	if err := cmp.Or(err, o.checkOptions(), o.Models.readArms()); err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
 	lists := serving.ListOptions{PartUsers: o.PartUsers, Share: share, Shares: shares}
@@ -143,8 +143,8 @@ func (o *RecommendOptions) listSettings(e *edition, options *server.Options, lis
 		"blocked-items": fingerprint(items...),
 		"blocked-users": fingerprint(users...),
 	}
-	if e.Ranker != nil {
-		settings["ranker"] = e.Ranker.State.String()
+	if ranker := e.Rankers[0]; ranker != nil {
+		settings["ranker"] = ranker.State.String()
 		settings["rank-by"] = fmt.Sprint(options.RankBy)
 		settings["surface"] = o.Request.Surface
 		settings["clock"] = string(lister.Clock())

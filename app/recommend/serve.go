@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 	"github.com/ringleader-dev/ringleader/internal/weblisten"
+	"github.com/ringleader-dev/ringleader/recommender/experiment"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -57,7 +59,16 @@ type ServeOptions struct {
 	Actions, ActionsPassword string
 	ActionsMiB               int
 
-	url string // of the server
+	// Served is the place of the served log; empty: none.
+	Served string
+	// Experiment is the name of an experiment, whose Arms take the place of Ranker. Each arm is
+	// NAME=RUN, and each of ArmShares NAME=PERCENT.
+	Experiment      string
+	Arms, ArmShares []string
+
+	url     string             // of the server
+	design  *experiment.Design // nil without an experiment
+	rankers []string           // the run of each arm; empty for one without a ranker
 }
 
 // Serve answers requests for recommendations until ctx ends. ready is called with the URL of the
@@ -65,6 +76,9 @@ type ServeOptions struct {
 func Serve(ctx context.Context, opener open.Opener, o ServeOptions, log *slog.Logger, ready func(url string), warn io.Writer) (err error) {
 	if err := o.Score.check(); err != nil {
 		return err
+	}
+	if err := o.readArms(); err != nil {
+		return exitcode.With(exitcode.Usage, err)
 	}
 	l, password, err := openServer(&o, log)
 	if err != nil {
@@ -82,12 +96,15 @@ func Serve(ctx context.Context, opener open.Opener, o ServeOptions, log *slog.Lo
 		if o.Reload > 0 {
 			options.NextEdition = e.loadNext
 			options.NextModel = func(ctx context.Context) (*server.Model, error) { return e.current.model.loadNext(ctx) }
-			options.NextRanker = func(ctx context.Context) (*server.Model, error) { return e.current.ranker.loadNext(ctx) }
+			options.NextRanker = func(ctx context.Context, arm int) (*server.Model, error) { return e.current.rankers[arm].loadNext(ctx) }
 		}
 		// The lanes compute in C. A call of C occupies a processor of Go's scheduler for
 		// milliseconds, so the handlers of requests need processors of their own.
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + options.Device.Lanes())
-		return server.Serve(ctx, l, options, func() { ready(o.url) })
+		return useServed(ctx, opener.Stores, o.Served, options.Data, log, func(w *served.Writer) error {
+			options.Served = w
+			return server.Serve(ctx, l, options, func() { ready(o.url) })
+		})
 	})
 }
 
@@ -119,7 +136,7 @@ func (o *ServeOptions) checkActions() (password string, _ error) {
 
 // checkLists checks the flags that shape the lists, before the slow work begins.
 func (o *ServeOptions) checkLists() error {
-	if o.Ranker == "" && o.RankBy != "" {
+	if !o.hasRanker() && o.RankBy != "" {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: want none without --ranker", o.RankBy))
 	}
 	if !slices.Contains([]server.Clock{"", server.AutoClock, server.WallClock, server.DataClock}, o.Clock) {
@@ -168,12 +185,12 @@ func (o *ServeOptions) useModels(ctx context.Context, opener open.Opener, warn i
 	defer func() { err = errors.Join(err, e.current.close()) }()
 	first := e.current
 	options := server.Options{
-		Data: first.Data, AsOfMS: first.AsOfMS, Model: first.Model, Ranker: first.Ranker, Clock: o.chooseClock(),
+		Data: first.Data, AsOfMS: first.AsOfMS, Model: first.Model, Rankers: first.Rankers, Experiment: o.design, Clock: o.chooseClock(),
 		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload, Index: o.Index,
 		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, BlockedItems: o.BlockedItems, BlockedUsers: o.BlockedUsers,
 		Actions: o.Actions, ActionsMiB: o.ActionsMiB,
 	}
-	if o.Ranker != "" {
+	if o.hasRanker() {
 		if options.RankBy, err = parseWeights(o.RankBy, first.Data.Meta().Ranking.Labels); err != nil {
 			return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: %w", o.RankBy, err))
 		}
@@ -243,7 +260,7 @@ func openServer(o *ServeOptions, log *slog.Logger) (l net.Listener, password str
 	if o.Deadline <= 0 || o.Reload < 0 || o.Drain < 0 {
 		return nil, "", usage("--deadline %v, --reload %v, --drain %v: want a positive time, and no negative times", o.Deadline, o.Reload, o.Drain)
 	}
-	if o.Checkpoint == "" && o.Ranker == "" {
+	if o.Checkpoint == "" && !o.hasRanker() {
 		return nil, "", usage("--checkpoint, --ranker: want a model that finds items, a ranking model that sorts them, or both")
 	}
 	if o.Checkpoint == "" && o.Embeddings != "" {

@@ -25,7 +25,7 @@ import (
 // modelSource finds the models of a run.
 type modelSource struct {
 	opener     open.Opener
-	flag       string // that names the run
+	flag       string // that names the run, up to the beginning of the name
 	runURL     string
 	ranker     bool // the run trains a ranking model
 	towersOnly bool
@@ -135,7 +135,7 @@ func (s *modelSource) loadFirst(ctx context.Context) (m *server.Model, _ error) 
 }
 
 func (s *modelSource) nameFlag(err error) error {
-	return fmt.Errorf("--%s %s: %w", s.flag, s.runURL, err)
+	return fmt.Errorf("%s%s: %w", s.flag, s.runURL, err)
 }
 
 // readNewest reads the checkpoint that the name stands for now, and refuses one of the wrong kind.
@@ -174,7 +174,7 @@ func (s *modelSource) loadModel(ctx context.Context, c *open.Checkpoint) (*serve
 	if err != nil {
 		return nil, err
 	}
-	m := &server.Model{Job: c.Job.What, Params: f.params, State: c.State.Digest(), Step: c.State.Step, Trained: f.ranker}
+	m := &server.Model{Name: c.URL, Job: c.Job.What, Params: f.params, State: c.State.Digest(), Step: c.State.Step, Trained: f.ranker}
 	if c.Job.What.HasProgram() {
 		if s.program == nil {
 			if s.program, err = openProgram(ctx, s.opener, c, s.data, s.warn); err != nil {

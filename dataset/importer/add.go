@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/dataset/served"
 )
 
 // AddOptions are the options of Add. Those of Options that say how a log is read are the ones that
@@ -43,6 +44,11 @@ type AddOptions struct {
 	// DailyRequests is to Requests what DailyLogs is to Sources.
 	DailyRequests string
 
+	// Served has further impressions, up to the date Until. Windows define their labels, and the data
+	// set stores them.
+	Served  *ServedLog
+	Windows []served.Window
+
 	// OpenEmbedder computes the user vectors of requests with the models that the data set keeps.
 	// Without it, rankers that read such vectors can be served on the result, but not trained.
 	OpenEmbedder impressions.OpenEmbedder
@@ -64,7 +70,7 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 	if !(o.KeepDays >= 0 && o.KeepDays <= 36600) {
 		return meta, fmt.Errorf("keep-days %g: want 0 (for all) to 36600", o.KeepDays)
 	}
-	if err := o.checkDailyLogs(); err != nil {
+	if err := cmp.Or(o.checkServed(), o.checkDailyLogs()); err != nil {
 		return meta, err
 	}
 	if meta, err = dataset.ReadMeta(ctx, old); err != nil {
@@ -126,7 +132,7 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 		return nil, err
 	}
 	strict := o.Positive != nil
-	needsCatalogue := o.EraseUsers == "" || len(o.Sources) > 0 || o.Items+o.Vectors+o.Requests+o.DailyLogs+o.DailyRequests != ""
+	needsCatalogue := o.EraseUsers == "" || len(o.Sources) > 0 || o.Items+o.Vectors+o.Requests+o.DailyLogs+o.DailyRequests != "" || o.Served != nil
 	had.fillIn(&o.Options)
 	a.options = storedOf(&o.Options)
 	if !needsCatalogue { // the stored files may be on another machine
@@ -165,6 +171,7 @@ func (a *addition) writeFolder(ctx context.Context, data *dataset.Dataset, out *
 	g.say = func(what, format string, args ...any) { db.decide(&a.Options, what, format, args...) }
 	err = a.eraseListedUsers(ctx, g)
 	if err == nil {
+		g.lateActions = len(g.pool.actions)
 		err = a.readLogs(ctx, db, g)
 	}
 	if err == nil {

@@ -37,10 +37,10 @@ func (o *AddOptions) checkDailyLogs() error {
 	switch _, isDay := findDay(o.Until); {
 	case o.DailyLogs+o.DailyRequests == "" && o.Until == "":
 		return nil
-	case o.DailyLogs+o.DailyRequests == "":
-		return fmt.Errorf("until %q: expected it only with the option daily-logs or daily-requests", o.Until)
+	case o.DailyLogs+o.DailyRequests == "" && o.Served == nil:
+		return fmt.Errorf("until %q: expected it only with the option daily-logs, daily-requests or served", o.Until)
 	case !isDay || len(o.Until) != len(time.DateOnly):
-		return fmt.Errorf("until %q: expected the last day of the option daily-logs, such as 2025-04-21", o.Until)
+		return fmt.Errorf("until %q: expected the last day to add, such as 2025-04-21", o.Until)
 	}
 	return nil
 }

@@ -40,6 +40,9 @@ type growth struct {
 	logs      *addedLogs // nil: none
 	shownLogs *addedLogs // of impressions; nil: none
 	hashes    logHashes
+	served    *servedRecord // nil: none
+
+	lateActions int // at the beginning of the pool, which the old data set has
 
 	meta           dataset.Meta    // of the new data set
 	listing        dataset.Listing // of the new data set
@@ -77,6 +80,9 @@ func openGrowth(ctx context.Context, old *dataset.Dataset) (*growth, error) {
 	}
 	g.hashes = logHashes{Actions: map[string]string{}, Impressions: map[string]string{}}
 	if err := errors.Join(old.ReadRecord(ctx, shownLogsName, &g.shownLogs), old.ReadRecord(ctx, dataset.HashesName, &g.hashes)); err != nil {
+		return nil, err
+	}
+	if err := old.ReadRecord(ctx, servedName, &g.served); err != nil {
 		return nil, err
 	}
 	if imported := old.Imported(); imported != nil {
@@ -146,7 +152,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 
 // writeRecords writes what the next addition and a server need beside the listing.
 func (g *growth) writeRecords(w *dataset.Writer) error {
-	return errors.Join(w.Record(dataset.ImportedName, g.imported), w.Record(dataset.RestoredName, g.restored),
+	return errors.Join(w.Record(dataset.ImportedName, g.imported), w.Record(dataset.RestoredName, g.restored), w.Record(servedName, g.served),
 		w.Record(dataset.LogsName, g.logs), w.Record(shownLogsName, g.shownLogs), w.Record(dataset.HashesName, g.hashes))
 }
 

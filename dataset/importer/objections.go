@@ -2,7 +2,6 @@ package importer
 
 import (
 	"context"
-	"database/sql/driver"
 	"fmt"
 	"strings"
 	"time"
@@ -40,21 +39,25 @@ func (w *rankingWriter) checkVanishedLabels(ctx context.Context) error {
 	}
 	was := w.source.Old.Meta().Ranking
 	var found []objection.Objection
-	query := fmt.Sprintf("SELECT min(t), count(*), CAST(bit_or(l) AS BIGINT) FROM impressions WHERE t > %d GROUP BY t // %d ORDER BY 1",
-		w.table.oldLastMS, dayMS)
-	err := w.db.queryValues(ctx, query, func(row []driver.Value) error {
-		rows, labels := row[1].(int64), row[2].(int64)
-		for l, rate := range was.LabelRates {
-			if expected := rate * float64(rows); labels>>l&1 == 0 && expected >= leastExpected {
+	for l, rate := range was.LabelRates {
+		afterMS := w.table.oldLastMS
+		if w.table.checkedMS != nil {
+			afterMS = w.table.checkedMS[l]
+		}
+		query := fmt.Sprintf("SELECT min(t), count(*) FROM impressions WHERE t > %d AND l & (%d) = 0 GROUP BY t // %d HAVING bit_or(l) & %d = 0 ORDER BY 1",
+			afterMS, impressions.UnknownBit(l), dayMS, 1<<l)
+		var firstMS, rows int64
+		err := w.db.queryRows(ctx, query, []any{&firstMS, &rows}, func() error {
+			if expected := rate * float64(rows); expected >= leastExpected {
 				found = append(found, objection.VanishedLabel.ObjectTo(was.Labels[l],
-					fmt.Sprintf("none of the %d impressions of %s has this label, where the earlier days would give about %.0f", rows, formatDay(row[0].(int64)), expected),
+					fmt.Sprintf("none of the %d impressions of %s has this label, where the earlier days would give about %.0f", rows, formatDay(firstMS), expected),
 					"repair that day's impressions, or leave them out"))
 			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
-		return nil
-	})
-	if err != nil {
-		return err
 	}
 	return w.o.Waivers.Check(found...)
 }

@@ -35,11 +35,16 @@ func (db *database) findPosition(ctx context.Context, o *Options, t *shownTable,
 	case o.Position == "" && (other != "" || present == 0):
 		return nil
 	}
-	i := slices.IndexFunc(t.features, func(f feature) bool { return strings.EqualFold(f.name, c.name) })
+	t.usePosition(c.name)
+	return nil
+}
+
+// usePosition makes a feature the position, or a new number if none has that name.
+func (t *shownTable) usePosition(name string) {
+	i := slices.IndexFunc(t.features, func(f feature) bool { return strings.EqualFold(f.name, name) })
 	if i < 0 {
 		i = len(slices.DeleteFunc(slices.Clone(t.features), func(f feature) bool { return !f.isNumber }))
-		t.features = slices.Insert(t.features, i, feature{name: c.name, as: fmt.Sprint("n", i), isNumber: true, index: i, isOptional: true})
+		t.features = slices.Insert(t.features, i, feature{name: name, as: fmt.Sprint("n", i), isNumber: true, index: i, isOptional: true})
 	}
 	t.position = t.features[i].name
-	return nil
 }

@@ -26,6 +26,9 @@ type rankingWriter struct {
 	waivesLate bool    // see stored.WaivesLate
 	surfaces   []int32 // the source's number of each row of the table shown_surfaces
 
+	// readServed creates the table impressions in place of readImpressions. It may be nil.
+	readServed func(context.Context) error
+
 	words *standin.Words // nil: texts do not place items
 	// findStored returns what an old data set of version 2 has of an item and does not owe to
 	// actions. It is nil in an import.
@@ -39,7 +42,12 @@ func (w *rankingWriter) readTables(ctx context.Context, isErased func(id string)
 	if err := db.readItemFeatures(ctx, w.o, t.features); err != nil {
 		return err
 	}
-	if len(t.sources) > 0 {
+	if w.readServed != nil {
+		err := w.readServed(ctx)
+		if w.hasRows = err == nil; err != nil && !errors.Is(err, errNoRows) {
+			return fmt.Errorf("served: %w", err)
+		}
+	} else if len(t.sources) > 0 {
 		err := db.readImpressions(ctx, w.o, t)
 		if w.hasRows = err == nil; err != nil && !(db.adding && isEmptyTable(err)) {
 			return fmt.Errorf("requests: %w", err)
@@ -255,7 +263,7 @@ func (w *rankingWriter) report(s *impressions.Outcome) {
 func (w *rankingWriter) warnAboutLabels(s *impressions.Outcome) {
 	warn := func(format string, args ...any) { w.db.decide(w.o, "warning", format, args...) }
 	for l, n := range s.Positives {
-		if n == 0 && s.Training > 0 {
+		if n == 0 && s.Known[l] > 0 {
 			warn("no training impression has the label %s, so a ranker cannot learn it; a label is a value above 0, or true", s.Ranking.Labels[l])
 		}
 	}

@@ -28,6 +28,8 @@ type shownTable struct {
 	features         []feature
 	position         string // the feature with the place on the page; empty: none
 	oldLastMS        int64  // of the last impression that the data set has already; 0: it has none
+	// checkedMS has for each label the time up to which the data set knows it. nil: oldLastMS.
+	checkedMS []int64
 }
 
 // keyColumns are the names that a table may use instead of those in the log's options.
@@ -360,8 +362,12 @@ func (db *database) convertImpressions(ctx context.Context, table *Options, t *s
 	if t.read, t.leftOut, err = db.removeFaults(ctx, table, "impressions", ids, faults, t.reads); err != nil || table.AllowFuture {
 		return err
 	}
-	// A wrong clock must not move the end of the ranker's window.
-	return db.leaveOut(ctx, t, fmt.Sprint("t > ", table.Now.UnixMilli()), "in the future, which the option allow-future accepts")
+	return db.leaveOutFuture(ctx, table, t)
+}
+
+// leaveOutFuture keeps a wrong clock from moving the end of the ranker's window.
+func (db *database) leaveOutFuture(ctx context.Context, o *Options, t *shownTable) error {
+	return db.leaveOut(ctx, t, fmt.Sprint("t > ", o.Now.UnixMilli()), "in the future, which the option allow-future accepts")
 }
 
 // leaveOut deletes the impressions that satisfy a condition, and counts them with a reason.

@@ -134,7 +134,7 @@ func (w *rankingWriter) checkImport(ctx context.Context) error {
 // planRanking reads the impressions of an addition, and chooses the window. It returns nil if the
 // new data set has no impressions.
 func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*rankingWriter, error) {
-	isAsked := a.Requests != "" || a.DailyRequests != ""
+	isAsked := a.Requests != "" || a.DailyRequests != "" || a.Served != nil
 	if !a.old.HasImpressions() && !isAsked {
 		return nil, nil
 	}
@@ -143,6 +143,13 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	}
 	w := &rankingWriter{db: db, o: &a.Options, words: g.space.words}
 	w.table = shownTable{time: a.options.RequestTime, timeFormat: a.options.RequestFormat}
+	if a.Served != nil {
+		pages, err := a.openServed(ctx, w, g)
+		if err != nil {
+			return nil, err
+		}
+		w.readServed, w.table.sources = pages.readPages, []string{a.Served.Store.URL()}
+	}
 	lastMS, err := a.continueWindow(ctx, w, g)
 	if isMissing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, object.ErrNotExist); isMissing && !isAsked {
 		g.say("requests", "left out, because this copy of the data set lacks their files; no ranker can be served on the result")
@@ -161,6 +168,7 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 		return nil, err
 	}
 	if w.source.Old == nil && !w.hasRows {
+		g.served = nil
 		g.say("warning", "there is no impression, so the options labels, numbers and categories are not stored; "+
 			"repeat them with the first impressions")
 		return nil, nil

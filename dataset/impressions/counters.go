@@ -10,7 +10,8 @@ import (
 
 // Counters are the inputs that a ranker gets from the counts. They are as of a full hour before the
 // request, so they have nothing that was unknown then. Labels count only from the next day on,
-// because a purchase at noon also labels the impressions of the morning.
+// because a purchase at noon also labels the impressions of the morning. A label with a window
+// counts from the first midnight after that has closed.
 //
 // An impression has its item's totals, and then its user's. For an hourly encoding, the
 // fading counters of both follow, and then the age of the counters and a flag for a new item.
@@ -59,15 +60,14 @@ type facts struct {
 	positives, recent, shown int32
 	fadedPositives           faded
 	fadedShown               faded
-	// impressions before the day of that hour, and those with each label
-	beforeDay []int32
+	labelled                 labelTotals
 }
 
 func firstRecentHour(hour int32) int32 { return firstHourOfDay(hour) - recentDays*dayHours }
 
 func (f *facts) readShown(t timeline, hour int32) {
 	f.shown, f.fadedShown = t.readBefore(hour)
-	f.beforeDay = t.rowBefore(firstHourOfDay(hour))[firstSum:]
+	f.labelled = t.readLabels(hour)
 }
 
 // readItem returns no counts for the item -1.
@@ -131,7 +131,7 @@ func (c counterLayout) eachCounter(o owner, f *facts, use func(i int, x float64)
 		use(at+k, logOfCount(float64(n)))
 	}
 	for l, average := range c.rates {
-		use(at+logTotals+l, smoothRate(f.beforeDay[1+l], f.beforeDay[0], weight, average))
+		use(at+logTotals+l, f.labelled.smoothRate(l, weight, average))
 	}
 	if !c.isHourly {
 		return
@@ -154,8 +154,24 @@ func logOfCount(n float64) float64 {
 	return ieee.Log(1 + n)
 }
 
-func smoothRate(labelled, shown int32, weight, average float64) float64 {
-	return (float64(labelled) + float64(weight*average)) / (float64(shown) + weight)
+// labelTotals has the counts from which an owner's rates of labels are computed on one day.
+type labelTotals struct {
+	timeline
+	midnight  int32
+	beforeDay []int32 // the impressions before midnight, and those with each label
+}
+
+func (t timeline) readLabels(hour int32) labelTotals {
+	return labelTotals{t, firstHourOfDay(hour), t.rowBefore(firstHourOfDay(hour))[firstSum:]}
+}
+
+// smoothRate adds weight impressions with an average rate to those of the owner.
+func (t *labelTotals) smoothRate(label int, weight, average float64) float64 {
+	sums := t.beforeDay
+	if windows := t.of.windowHours; windows != nil {
+		sums = t.rowBefore(t.midnight - windows[label])[firstSum:]
+	}
+	return (float64(sums[1+label]) + float64(weight*average)) / (float64(sums[0]) + weight)
 }
 
 // measureAge returns the unscaled counter for the time from the counters to a request.

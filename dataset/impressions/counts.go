@@ -19,9 +19,22 @@ type ItemCounts struct {
 // hour, and earlier ones by the day, which takes far less memory.
 func (l *Log) CountItems(ctx context.Context, firstRequestMS int64) (*ItemCounts, error) {
 	c := &ItemCounts{hourlyFromMS: startOfDay(firstRequestMS - maxAgeMS)}
-	c.shown = newTimelines(0, l.meta.Items, 1+l.columns.labels, c.hourlyFromMS)
+	c.shown = l.newShown(0, l.meta.Items, c.hourlyFromMS)
 	c.acted = newTimelines(0, l.meta.Items, 1, c.hourlyFromMS)
 	return c, l.nameData(l.form.countItems(ctx, c))
+}
+
+// newShown returns timelines for the impressions of some owners. The rates of labels reach back by
+// their windows, and need single hours there too.
+func (l *Log) newShown(first, end int, hourlyFromMS int64) *timelines {
+	var hours []int32
+	longest := int64(0)
+	for _, ms := range l.ranking.ListWindows() {
+		hours, longest = append(hours, int32((ms+hourMS-1)/hourMS)), max(longest, ms+hourMS)
+	}
+	t := newTimelines(first, end, 1+l.columns.labels, hourlyFromMS-longest)
+	t.windowHours = hours
+	return t
 }
 
 // UserCounts has how often some users were shown items, up to any hour.
@@ -29,7 +42,7 @@ type UserCounts struct{ shown *timelines }
 
 // CountUsers loads some users, and reads their counts for the same times as those of the items.
 func (l *Log) CountUsers(ctx context.Context, users dataset.UserRange, like *ItemCounts) (UserCounts, error) {
-	c := UserCounts{newTimelines(users.From, users.To, 1+l.columns.labels, like.hourlyFromMS)}
+	c := UserCounts{l.newShown(users.From, users.To, like.hourlyFromMS)}
 	if users.From >= users.To {
 		return c, nil
 	}
@@ -41,7 +54,7 @@ func (l *Log) CountUsers(ctx context.Context, users dataset.UserRange, like *Ite
 
 // CountAllUsers is CountUsers for everybody.
 func (l *Log) CountAllUsers(ctx context.Context, like *ItemCounts) (UserCounts, error) {
-	all := UserCounts{newTimelines(0, 0, 1+l.columns.labels, like.hourlyFromMS)}
+	all := UserCounts{l.newShown(0, 0, like.hourlyFromMS)}
 	for _, users := range l.meta.ListUserRanges() {
 		some, err := l.CountUsers(ctx, users, like)
 		if err != nil {
@@ -85,9 +98,9 @@ func (c *ItemCounts) MostShown(n int, timeMS int64) []int32 {
 // AppendRates appends the share of an item's impressions with each label, before the day of a time.
 // Each is drawn towards its average.
 func (c *ItemCounts) AppendRates(rates []float32, item int32, timeMS int64, averages []float64) []float32 {
-	sums := c.shown.timelineOf(item).rowBefore(firstHourOfDay(hourOf(timeMS)))[firstSum:]
+	totals := c.shown.timelineOf(item).readLabels(hourOf(timeMS))
 	for l, average := range averages {
-		rates = append(rates, float32(smoothRate(sums[1+l], sums[0], itemWeight, average)))
+		rates = append(rates, float32(totals.smoothRate(l, itemWeight, average)))
 	}
 	return rates
 }

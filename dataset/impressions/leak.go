@@ -29,6 +29,9 @@ func (l *LabelLeak) addUser(q *dataset.Sequence, shown []Impression) {
 	}
 	for i := range shown {
 		x := &shown[i]
+		if x.Labels != 0 && x.Labels&setBits == 0 {
+			continue // it may still get a label
+		}
 		offsetMS, isEarly := measureOffset(times[x.Item], x.TimeMS)
 		if x.Labels == 0 {
 			l.Unlabelled++

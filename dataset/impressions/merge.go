@@ -194,8 +194,13 @@ func (w *writer) prepareAdded(q *dataset.Sequence, added []Impression) []Impress
 		x := &added[i]
 		x.Item = w.merged.newItems[x.Item]
 		w.features.FillIn(x.Item, w.FromCatalogue, x.Numbers, x.Categories)
+		for k, f := range w.OrFromCatalogue {
+			if f < len(x.Numbers) && dataset.IsMissingNumber(x.Numbers[f]) || f >= len(x.Numbers) && x.Categories[f-len(x.Numbers)] == 0 {
+				w.features.FillIn(x.Item, w.OrFromCatalogue[k:k+1], x.Numbers, x.Categories)
+			}
+		}
 		if len(q.Item) == 0 {
-			if o.UnknownUsers.add(q.ID); x.Labels != 0 {
+			if o.UnknownUsers.add(q.ID); x.Labels&setBits != 0 {
 				o.UnknownClickers.add(q.ID)
 			}
 		}

@@ -23,22 +23,6 @@ type summary struct {
 	Positions map[int32]labelCounts `json:"positions,omitempty"`
 }
 
-// labelCounts has a number of impressions, and then that of those with each label.
-type labelCounts []int64
-
-func (c labelCounts) addImpression(labels int32) {
-	c[0]++
-	for l := range c[1:] {
-		c[1+l] += int64(labels >> l & 1)
-	}
-}
-
-func (c labelCounts) addCounts(more labelCounts, times int64) {
-	for i := range min(len(c), len(more)) {
-		c[i] += times * more[i]
-	}
-}
-
 const (
 	// LeastOfRow is the number of training impressions that a value of a category, or a position,
 	// needs for a row of its own. With fewer, a row is learned by heart.
@@ -59,7 +43,7 @@ type summarizer struct {
 
 func (w *writer) newSummarizer() *summarizer {
 	s := &summarizer{names: &w.Names, position: findPosition(w.Numbers, w.Categories, w.Position)}
-	s.Counts, s.Positions = make(labelCounts, 1+w.columns.labels), map[int32]labelCounts{}
+	s.Counts, s.Positions = newLabelCounts(w.columns.labels), map[int32]labelCounts{}
 	s.numbers = make([]quantileSample, w.columns.numbers)
 	for range w.columns.categories {
 		s.categories = append(s.categories, map[int32]int64{})
@@ -120,7 +104,7 @@ type encodingFit struct {
 
 func newEncodingFit(c columns) *encodingFit {
 	f := &encodingFit{numbers: make([][]numberSummary, c.numbers)}
-	f.total = summary{Counts: make(labelCounts, 1+c.labels), Positions: map[int32]labelCounts{}}
+	f.total = summary{Counts: newLabelCounts(c.labels), Positions: map[int32]labelCounts{}}
 	for range c.categories {
 		f.total.Categories = append(f.total.Categories, map[string]int64{})
 	}
@@ -158,8 +142,8 @@ func (f *encodingFit) addSummary(s *summary) {
 func (f *encodingFit) fitRanking(r *dataset.Ranking) {
 	a, all := r.Archive, f.total.Counts[0]
 	r.TrainRequests = f.total.Requests
-	for _, n := range f.total.Counts[1:] {
-		r.LabelRates = append(r.LabelRates, float64(n)/float64(max(all, 1)))
+	for l := range r.Labels {
+		r.LabelRates = append(r.LabelRates, float64(f.total.Counts[1+l])/float64(max(f.total.Counts.countKnown(l), 1)))
 	}
 	var e dataset.FeatureEncoding
 	var missing, rows bitset.Set
@@ -241,7 +225,7 @@ func (f *encodingFit) fitPositions(name string, rates []float64) *dataset.Positi
 	e.Median = e.FindRow(findQuantiles(points, 2)[0])
 	for _, counts := range append(rows, missing) {
 		for l, average := range rates {
-			rate := (float64(counts[1+l]) + float64(LeastOfRow/2*average)) / float64(counts[0]+LeastOfRow/2)
+			rate := (float64(counts[1+l]) + float64(LeastOfRow/2*average)) / float64(counts.countKnown(l)+LeastOfRow/2)
 			e.Biases = append(e.Biases, float32(Logit(rate)-Logit(average)))
 		}
 	}

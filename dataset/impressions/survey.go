@@ -71,7 +71,10 @@ func (w *writer) surveyDays(ctx context.Context) error {
 	o, counts := &w.outcome, s.fit.total.Counts
 	o.Earlier, o.Evaluated, o.Later = s.impressions[earlier], s.impressions[evaluated], s.impressions[later]
 	o.Training, o.Heldout = counts[0], s.impressions[training]-counts[0]
-	o.Positives = slices.Clone(counts[1:])
+	o.Positives = slices.Clone(counts[1:][:w.columns.labels])
+	for l := range w.columns.labels {
+		o.Known = append(o.Known, counts.countKnown(l))
+	}
 	return nil
 }
 
@@ -85,7 +88,7 @@ func (w *writer) surveyWholeDay(ctx context.Context, s *survey, day *dataset.Day
 		return err
 	}
 	var stored summary
-	if err := json.Unmarshal(text, &stored); err != nil || len(stored.Counts) != 1+w.columns.labels {
+	if err := json.Unmarshal(text, &stored); err != nil || len(stored.Counts) != 1+w.columns.labels && len(stored.Counts) != 1+2*w.columns.labels {
 		return fmt.Errorf("%s: want a summary with %d labels (%v)", day.Summary.Name, w.columns.labels, err)
 	}
 	s.fit.addSummary(&stored)

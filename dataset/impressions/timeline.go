@@ -162,6 +162,8 @@ type timelines struct {
 	// Before this hour, a day keeps only its last row, so only the start of a day may be asked for.
 	hourlyFrom int32
 	none       []int32 // the row of an owner without counts
+	// windowHours has the window of each label, rounded up. nil: the labels have none.
+	windowHours []int32
 }
 
 const firstSum = 1 + len(halfLives) // in a row

@@ -26,7 +26,7 @@ type Impression struct {
 	Chunk   int64 // see Request.Chunk
 	Item    int32 // an index of Source.Items
 	Surface int32 // a number of Source.Names
-	Labels  int32 // bit l is label l
+	Labels  int32 // bit l is label l; see also UnknownBit
 
 	Numbers    []float32 // with a value for every column; dataset.MissingNumber for none
 	Categories []int32   // the same, as numbers of Source.Names
@@ -48,6 +48,8 @@ type Window struct{ StartMS, CutMS, UntilMS int64 }
 type Source struct {
 	Window
 	Labels []string
+	// WindowsMS is as in dataset.Archive.
+	WindowsMS []int64
 	// The columns begin with those of Old. Position is as in dataset.Archive.
 	Numbers, Categories []dataset.ArchiveColumn
 	Position            string
@@ -74,6 +76,8 @@ type Source struct {
 	// FromCatalogue lists the columns that the new impressions take from their items. The numbers
 	// come first.
 	FromCatalogue []int
+	// OrFromCatalogue lists further columns, for the impressions in which their value is missing.
+	OrFromCatalogue []int
 
 	// Tables describes the items. Write sets its other fields.
 	Tables dataset.TablesSource
@@ -91,6 +95,7 @@ func Continue(old *dataset.Dataset) *Source {
 	m := old.Meta()
 	r := m.Ranking
 	s := &Source{Old: old, Window: Window{m.WindowStartMS(), r.CutMS, r.UntilMS}, Labels: r.Labels, Position: r.NamePosition()}
+	s.WindowsMS = r.ListWindows()
 	numbers, categories := r.ListColumns()
 	s.Numbers, s.Categories = slices.Clone(numbers), slices.Clone(categories)
 	return s
@@ -109,6 +114,7 @@ type Outcome struct {
 	LongRequests, LongestRequest int
 
 	Positives []int64 // by label: training impressions with it
+	Known     []int64 // by label: those for which it is known
 	// Unknown counts the new impressions whose user, and whose item, occurs in no action.
 	UnknownUsers, UnknownItems Strangers
 	// UnknownClickers counts those with a label whose user occurs in no action.
@@ -190,7 +196,7 @@ func (w *writer) open(ctx context.Context, work string) (err error) {
 	r := w.tables.Meta().Ranking
 	r.StartMS, r.CutMS, r.UntilMS = w.StartMS, w.CutMS, w.UntilMS
 	r.Labels, r.Counters = w.Labels, NameCounters(w.Labels)
-	r.Archive = &dataset.Archive{Numbers: w.Numbers, Categories: w.Categories, Position: w.Position, Days: []dataset.Day{}}
+	r.Archive = &dataset.Archive{Numbers: w.Numbers, Categories: w.Categories, Position: w.Position, WindowsMS: w.WindowsMS, Days: []dataset.Day{}}
 	w.ranking = r
 	if w.Old != nil {
 		if w.old, err = Open(ctx, w.Old); err != nil {

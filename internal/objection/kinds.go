@@ -63,10 +63,20 @@ const (
 	SeenLabels Kind = "seen-labels"
 )
 
+// Objections to the result of an experiment.
+const (
+	// UnequalShares: chance cannot explain how many users an arm has.
+	UnequalShares Kind = "unequal-shares"
+	// LostRows: the servers have dropped a part of their log.
+	LostRows Kind = "lost-rows"
+)
+
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
 // that waives it would get another digest.
 var kinds = []Kind{
 	File, ForkEpochs, OtherHost, OtherImport, PartialModel, ExposedBackup,
+
+	UnequalShares, LostRows,
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,

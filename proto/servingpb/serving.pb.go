@@ -10,11 +10,12 @@
 package servingpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -39,6 +40,8 @@ type RecommendRequest struct {
 	SkipActions   []string               `protobuf:"bytes,11,rep,name=skip_actions,json=skipActions,proto3" json:"skip_actions,omitempty"`                                                  // leave out the items on which the user has such an action
 	Features      map[string]*Feature    `protobuf:"bytes,12,rep,name=features,proto3" json:"features,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the ranker's own features, by name
 	TimeMs        int64                  `protobuf:"varint,13,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`                                                                // of the request, for the ranker; 0: the server's clock
+	Request       string                 `protobuf:"bytes,14,opt,name=request,proto3" json:"request,omitempty"`                                                                             // id under which the page is logged; empty: the server makes one
+	Arm           string                 `protobuf:"bytes,15,opt,name=arm,proto3" json:"arm,omitempty"`                                                                                     // of the experiment; empty: the user's own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,10 +167,25 @@ func (x *RecommendRequest) GetTimeMs() int64 {
 	return 0
 }
 
+func (x *RecommendRequest) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *RecommendRequest) GetArm() string {
+	if x != nil {
+		return x.Arm
+	}
+	return ""
+}
+
 type AddActionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Actions       []*Action              `protobuf:"bytes,2,rep,name=actions,proto3" json:"actions,omitempty"`
+	Request       string                 `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"` // id of the page, for the actions that name none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -214,6 +232,13 @@ func (x *AddActionsRequest) GetActions() []*Action {
 		return x.Actions
 	}
 	return nil
+}
+
+func (x *AddActionsRequest) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
 }
 
 type AddActionsResponse struct {
@@ -523,6 +548,7 @@ type Action struct {
 	Action        string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`                // type; may be empty if the data set has only one type
 	Surface       string                 `protobuf:"bytes,4,opt,name=surface,proto3" json:"surface,omitempty"`
 	Duration      float32                `protobuf:"fixed32,5,opt,name=duration,proto3" json:"duration,omitempty"` // seconds
+	Request       string                 `protobuf:"bytes,6,opt,name=request,proto3" json:"request,omitempty"`     // id of the page on which the user has acted, for the served log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -592,6 +618,13 @@ func (x *Action) GetDuration() float32 {
 	return 0
 }
 
+func (x *Action) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
 type RecommendResponse struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
 	Items                []*Recommendation      `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`                                   // best first
@@ -606,6 +639,10 @@ type RecommendResponse struct {
 	Popular              bool                   `protobuf:"varint,10,opt,name=popular,proto3" json:"popular,omitempty"`                                                         // the user has no known item, and gets what is popular now
 	DefaultFeatures      []string               `protobuf:"bytes,11,rep,name=default_features,json=defaultFeatures,proto3" json:"default_features,omitempty"`                   // for which the ranker has read the usual value
 	RecentActionsMissing bool                   `protobuf:"varint,12,opt,name=recent_actions_missing,json=recentActionsMissing,proto3" json:"recent_actions_missing,omitempty"` // the store of recent actions has failed
+	Request              string                 `protobuf:"bytes,13,opt,name=request,proto3" json:"request,omitempty"`                                                          // id of the page, if the server logs or the request has one
+	Experiment           string                 `protobuf:"bytes,14,opt,name=experiment,proto3" json:"experiment,omitempty"`
+	Arm                  string                 `protobuf:"bytes,15,opt,name=arm,proto3" json:"arm,omitempty"`
+	IgnoredFeatures      []string               `protobuf:"bytes,16,rep,name=ignored_features,json=ignoredFeatures,proto3" json:"ignored_features,omitempty"` // of the request, which the ranker does not read
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -722,6 +759,34 @@ func (x *RecommendResponse) GetRecentActionsMissing() bool {
 		return x.RecentActionsMissing
 	}
 	return false
+}
+
+func (x *RecommendResponse) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *RecommendResponse) GetExperiment() string {
+	if x != nil {
+		return x.Experiment
+	}
+	return ""
+}
+
+func (x *RecommendResponse) GetArm() string {
+	if x != nil {
+		return x.Arm
+	}
+	return ""
+}
+
+func (x *RecommendResponse) GetIgnoredFeatures() []string {
+	if x != nil {
+		return x.IgnoredFeatures
+	}
+	return nil
 }
 
 type Recommendation struct {
@@ -888,7 +953,7 @@ var File_servingpb_serving_proto protoreflect.FileDescriptor
 
 const file_servingpb_serving_proto_rawDesc = "" +
 	"\n" +
-	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\xe6\x04\n" +
+	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\x92\x05\n" +
 	"\x10RecommendRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x127\n" +
 	"\aactions\x18\x02 \x03(\v2\x1d.ringleader.serving.v1.ActionR\aactions\x12\x14\n" +
@@ -905,13 +970,16 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	" \x03(\tR\tinterests\x12!\n" +
 	"\fskip_actions\x18\v \x03(\tR\vskipActions\x12Q\n" +
 	"\bfeatures\x18\f \x03(\v25.ringleader.serving.v1.RecommendRequest.FeaturesEntryR\bfeatures\x12\x17\n" +
-	"\atime_ms\x18\r \x01(\x03R\x06timeMs\x1a[\n" +
+	"\atime_ms\x18\r \x01(\x03R\x06timeMs\x12\x18\n" +
+	"\arequest\x18\x0e \x01(\tR\arequest\x12\x10\n" +
+	"\x03arm\x18\x0f \x01(\tR\x03arm\x1a[\n" +
 	"\rFeaturesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x124\n" +
-	"\x05value\x18\x02 \x01(\v2\x1e.ringleader.serving.v1.FeatureR\x05value:\x028\x01\"`\n" +
+	"\x05value\x18\x02 \x01(\v2\x1e.ringleader.serving.v1.FeatureR\x05value:\x028\x01\"z\n" +
 	"\x11AddActionsRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x127\n" +
-	"\aactions\x18\x02 \x03(\v2\x1d.ringleader.serving.v1.ActionR\aactions\"U\n" +
+	"\aactions\x18\x02 \x03(\v2\x1d.ringleader.serving.v1.ActionR\aactions\x12\x18\n" +
+	"\arequest\x18\x03 \x01(\tR\arequest\"U\n" +
 	"\x12AddActionsResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\x05R\baccepted\x12#\n" +
 	"\runknown_items\x18\x02 \x03(\tR\funknownItems\"\xba\x01\n" +
@@ -927,13 +995,14 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\bTextList\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\" \n" +
 	"\bItemList\x12\x14\n" +
-	"\x05items\x18\x01 \x03(\tR\x05items\"\x83\x01\n" +
+	"\x05items\x18\x01 \x03(\tR\x05items\"\x9d\x01\n" +
 	"\x06Action\x12\x12\n" +
 	"\x04item\x18\x01 \x01(\tR\x04item\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x18\n" +
 	"\asurface\x18\x04 \x01(\tR\asurface\x12\x1a\n" +
-	"\bduration\x18\x05 \x01(\x02R\bduration\"\xa6\x03\n" +
+	"\bduration\x18\x05 \x01(\x02R\bduration\x12\x18\n" +
+	"\arequest\x18\x06 \x01(\tR\arequest\"\x9d\x04\n" +
 	"\x11RecommendResponse\x12;\n" +
 	"\x05items\x18\x01 \x03(\v2%.ringleader.serving.v1.RecommendationR\x05items\x12\x18\n" +
 	"\aactions\x18\x02 \x01(\x05R\aactions\x12#\n" +
@@ -948,7 +1017,13 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\apopular\x18\n" +
 	" \x01(\bR\apopular\x12)\n" +
 	"\x10default_features\x18\v \x03(\tR\x0fdefaultFeatures\x124\n" +
-	"\x16recent_actions_missing\x18\f \x01(\bR\x14recentActionsMissing\"\xba\x02\n" +
+	"\x16recent_actions_missing\x18\f \x01(\bR\x14recentActionsMissing\x12\x18\n" +
+	"\arequest\x18\r \x01(\tR\arequest\x12\x1e\n" +
+	"\n" +
+	"experiment\x18\x0e \x01(\tR\n" +
+	"experiment\x12\x10\n" +
+	"\x03arm\x18\x0f \x01(\tR\x03arm\x12)\n" +
+	"\x10ignored_features\x18\x10 \x03(\tR\x0fignoredFeatures\"\xba\x02\n" +
 	"\x0eRecommendation\x12\x12\n" +
 	"\x04item\x18\x01 \x01(\tR\x04item\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x01R\x05score\x12\x12\n" +

@@ -11,6 +11,7 @@ package servingpb
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -32,7 +33,7 @@ const (
 // RecommendService has the port and the access rules of POST /v1/recommend, and gives the same
 // answers.
 type RecommendServiceClient interface {
-	// Recommend ranks items for a user. RESOURCE_EXHAUSTED means that the queue is full.
+	// Recommend ranks items for a user. RESOURCE_EXHAUSTED means that the server is overloaded.
 	Recommend(ctx context.Context, in *RecommendRequest, opts ...grpc.CallOption) (*RecommendResponse, error)
 }
 
@@ -61,7 +62,7 @@ func (c *recommendServiceClient) Recommend(ctx context.Context, in *RecommendReq
 // RecommendService has the port and the access rules of POST /v1/recommend, and gives the same
 // answers.
 type RecommendServiceServer interface {
-	// Recommend ranks items for a user. RESOURCE_EXHAUSTED means that the queue is full.
+	// Recommend ranks items for a user. RESOURCE_EXHAUSTED means that the server is overloaded.
 	Recommend(context.Context, *RecommendRequest) (*RecommendResponse, error)
 	mustEmbedUnimplementedRecommendServiceServer()
 }

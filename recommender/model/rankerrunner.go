@@ -201,10 +201,15 @@ func (r *RankerRunner) uploadInput() {
 }
 
 // crossEntropy returns the sum over all impressions and labels of the cross-entropy of logits, and
-// writes its gradient to d. Bit l of an impression's labels is its label l.
+// writes its gradient to d. Bit l of an impression's labels is its label l. An unknown label
+// adds nothing.
 func crossEntropy(d, logits []float32, labels []int32) (loss float64) {
 	heads := len(logits) / len(labels)
 	for i, z := range logits {
+		if impressions.IsUnknown(labels[i/heads], i%heads) {
+			d[i] = 0
+			continue
+		}
 		x, y := float64(z), float64(labels[i/heads]>>(i%heads)&1)
 		e := ieee.Exp(-math.Abs(x)) // in (0, 1]
 		loss += max(x, 0) - float64(x*y) + ieee.Log(1+e)

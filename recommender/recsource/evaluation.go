@@ -86,12 +86,19 @@ func (d *DataSet) measureAUC(ctx context.Context, params []checkpoints.Tensor) (
 		return e, err
 	}
 	var texts []string
+	var areas []float64
 	e.Metric, e.Figures = training.Metric{Name: "mean_auc"}, map[string]float64{}
 	for l, label := range shown.Meta.Labels {
+		if !shown.Knows(l) {
+			continue
+		}
 		area := shown.AUC(scores, l)
 		texts = append(texts, fmt.Sprintf("%s %.4f", label, area))
-		e.Score += area / float64(len(shown.Meta.Labels))
+		areas = append(areas, area)
 		e.Figures[curves.AUC+label] = area
+	}
+	for _, area := range areas {
+		e.Score += area / float64(len(areas))
 	}
 	e.Text = "AUC of " + strings.Join(texts, ", ")
 	return e, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/parquetfile"
 )
 
 // Readers of a folder of Parquet files skip names that begin with an underscore.
@@ -175,7 +176,7 @@ func (o *ListOptions) claimFolder(ctx context.Context) (beganMS int64, _ error) 
 func (o *ListOptions) writeFile(ctx context.Context, k int, nowMS int64, r *ListReport, p Progress) error {
 	_, err := putSpooled(ctx, o.Out, o.Scratch, nameListFile(k), func(file io.Writer) error {
 		w := parquet.NewGenericWriter[ListRow](file,
-			parquet.Compression(&parquet.Snappy), parquet.CreatedBy("ringleader", "1", ""), parquet.MaxRowsPerRowGroup(listGroupRows))
+			parquetfile.WriterOptions(parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(listGroupRows))...)
 		err := o.Make(ctx, k*o.PartUsers, min((k+1)*o.PartUsers, o.Users), nowMS, func(list []ListRow) error {
 			r.Lists++
 			r.Rows += len(list)

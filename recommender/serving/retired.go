@@ -7,6 +7,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/parquetfile"
 )
 
 const retiredTable = "retired.parquet"
@@ -29,7 +30,7 @@ func (x *export) makeRetired(ctx context.Context) ([]checkpoints.FileInfo, error
 		return nil, nil
 	}
 	info, err := x.storeFile(ctx, retiredTable, func(w io.Writer) error {
-		return parquet.Write(w, rows, parquet.Compression(&parquet.Uncompressed), parquet.CreatedBy("ringleader", "1", ""))
+		return parquet.Write(w, rows, parquetfile.WriterOptions(parquet.Compression(&parquet.Uncompressed))...)
 	})
 	return []checkpoints.FileInfo{info}, err
 }

@@ -63,8 +63,8 @@ func newTableWriter(w io.Writer, schema *parquet.Schema) *tableWriter {
 	// version of the compressor. For the same reason the file does not name the version of the
 	// library. It has no bounds of vectors, since half-precision numbers sort differently from
 	// their bytes.
-	return &tableWriter{w: parquet.NewGenericWriter[any](w, schema, parquet.Compression(&parquet.Uncompressed), parquet.CreatedBy("ringleader", "1", ""),
-		parquet.SkipPageBounds("vector", "list", "element"))}
+	return &tableWriter{w: parquet.NewGenericWriter[any](w,
+		parquetfile.WriterOptions(schema, parquet.Compression(&parquet.Uncompressed), parquet.SkipPageBounds("vector", "list", "element"))...)}
 }
 
 // writeRow appends a row: its values in the order of the columns, then the vector, which is the

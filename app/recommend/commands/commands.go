@@ -1,6 +1,6 @@
 // Package commands is the command line of the built-in recommender: data and its subcommands,
-// evaluate, embed, recommend, serve and checkpoint choose-terms. A command here has its flags and
-// its help, and prints its result; packages recommend and importer do the work.
+// evaluate, embed, recommend, serve, experiment and checkpoint choose-terms. A command here has its
+// flags and its help, and prints its result; packages recommend and importer do the work.
 //
 // New lists the commands. Package cli describes the rules that all of them follow.
 package commands
@@ -28,7 +28,7 @@ func New(env cli.Env) Set {
 	}
 	return Set{
 		Data:       data,
-		Models:     []*cobra.Command{cli.Annotate(newEvaluate(env), cli.TakesUnfinished), newEmbed(env), newRecommend(env), newServe(env)},
+		Models:     []*cobra.Command{cli.Annotate(newEvaluate(env), cli.TakesUnfinished), newEmbed(env), newRecommend(env), newServe(env), newExperiment(env)},
 		Checkpoint: []*cobra.Command{checkpointChooseTerms(env)},
 	}
 }

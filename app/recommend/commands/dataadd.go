@@ -13,6 +13,8 @@ import (
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
@@ -21,7 +23,7 @@ import (
 func dataAdd(env cli.Env) *cobra.Command {
 	var asJSON bool
 	var o importer.AddOptions
-	var sqlFile string
+	var sqlFile, servedURL, windows string
 	var device devices.DeviceOptions
 	cmd := &cobra.Command{
 		Use:   "add DATA [SOURCE...] --out NEW",
@@ -48,6 +50,10 @@ as missing on earlier days. With "--rank-cut end", rankers train on all impressi
 now on. Otherwise the ranker's evaluation keeps its length, and moves to the last days.
 NEW shares the unchanged days of impressions with DATA, and remains complete without it.
 
+--served adds the pages that servers have logged as impressions, up to the day --until.
+Their labels come from the posted actions and from those of the data set, by --windows. A
+label is unknown until its window has closed, and a later call fills it in.
+
 With --items or --vectors, all items of that file enter the catalogue, and can be
 recommended before their first action.
 
@@ -63,6 +69,19 @@ out of all later sources.`,
 			if err := completeOptions(cmd, env, &o.Options, args[1:], sqlFile); err != nil {
 				return err
 			}
+			if windows != "" {
+				var err error
+				if o.Windows, err = served.ParseWindows(windows); err != nil {
+					return exitcode.With(exitcode.Usage, fmt.Errorf("--windows %w", err))
+				}
+			}
+			if servedURL != "" {
+				var err error
+				if o.Served, err = recommend.OpenServed(cmd.Context(), env.Opener.Stores, servedURL); err != nil {
+					return err
+				}
+				defer o.Served.Store.Close()
+			}
 			old, err := env.Opener.Stores.OpenStore(cmd.Context(), args[0])
 			if err != nil {
 				return err
@@ -72,8 +91,8 @@ out of all later sources.`,
 			if err != nil {
 				return err
 			}
-			if hasTables := before.Ranking != nil && before.Ranking.Tables != nil; o.Requests == "" && o.DailyRequests == "" && !hasTables {
-				cli.NoteUnused(cmd, "without --requests or --daily-requests", "labels", "numbers", "categories", "position", "request-id", "request-shift", "rank-cut", "rank-until")
+			if hasTables := before.Ranking != nil && before.Ranking.Tables != nil; o.Requests+o.DailyRequests+servedURL == "" && !hasTables {
+				cli.NoteUnused(cmd, "without --requests, --daily-requests or --served", "labels", "numbers", "categories", "position", "request-id", "request-shift", "rank-cut", "rank-until")
 			}
 			add := func(folder, name string) (dataset.Meta, error) {
 				o := o
@@ -106,10 +125,12 @@ out of all later sources.`,
 	addRequestFlags(cmd, &o.Options)
 	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions, objection.VanishedLabel)
 	f.StringVar(&o.DailyRequests, "daily-requests", "", "DIR: as --daily-logs, for impressions")
+	f.StringVar(&servedURL, "served", "", "URL: add the pages of this log of serve --served as impressions")
+	f.StringVar(&windows, "windows", "", windowsHelp+" (default: as stored)")
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time; end trains on all of them from now on, and last-day keeps the last 24 hours for the evaluation")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")
 	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs and --daily-requests (default: where DATA ends)")
-	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs and --daily-requests (required with them)")
+	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs, --daily-requests and --served (required with them)")
 	addCacheFlag(cmd, env)
 	cli.AddDeviceFlags(cmd, &device)
 	return cli.AddJSONSwitch(cmd, &asJSON)

@@ -98,7 +98,7 @@ are compared on the impressions on which neither has trained.`,
 				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if htmlFile != "" {
-				err = writeHTML(htmlFile, report)
+				err = writeHTML(htmlFile, report.HTML)
 			}
 			err = errors.Join(err, cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error { return printEvaluation(w, report) }))
 			return cmp.Or(err, checkRequirement(require, report.Against))
@@ -171,9 +171,9 @@ func evaluateRanker(
 	return report.Against, cli.PrintReport(cmd, jsonFile, report)
 }
 
-func writeHTML(file string, report *evaluation.Report) error {
+func writeHTML(file string, write func(io.Writer) error) error {
 	var b bytes.Buffer
-	if err := report.HTML(&b); err != nil {
+	if err := write(&b); err != nil {
 		return err
 	}
 	if err := atomicfile.WriteFile(file, b.Bytes(), 0o666); err != nil {

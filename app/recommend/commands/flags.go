@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/app/cli"
@@ -33,8 +35,22 @@ func addClockFlag(cmd *cobra.Command, clock *server.Clock) {
 
 func addRankerFlags(cmd *cobra.Command, o *recommend.ServeOptions) {
 	f := cmd.Flags()
-	f.StringVar(&o.Ranker, "ranker", "", "RUN: a ranking model (what.task: rank), which sorts the found items")
+	f.Var(onlyRanker{&o.Ranker}, "ranker", "RUN: a ranking model (what.task: rank), which sorts the found items")
 	f.StringVar(&o.RankBy, "rank-by", "", "LABEL=WEIGHT,...: the ranker's score is the sum of the labels' probabilities with these weights (default: the first label of the data set)")
+}
+
+// onlyRanker is the value of --ranker. Whoever repeats that flag expects both rankers to be used.
+type onlyRanker struct{ run *string }
+
+func (v onlyRanker) String() string { return *v.run }
+func (v onlyRanker) Type() string   { return "string" }
+
+func (v onlyRanker) Set(run string) error {
+	if *v.run != "" {
+		return fmt.Errorf("--ranker is %s already: want one ranker; serve compares several with --experiment and --arm", *v.run)
+	}
+	*v.run = run
+	return nil
 }
 
 func addSearchFlags(cmd *cobra.Command, o *recommend.ServeOptions) {

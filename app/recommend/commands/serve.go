@@ -30,17 +30,22 @@ switches to each new checkpoint. --data, RUN and --ranker may be symbolic links,
 files with a path or URL: when they change, the server switches data and models
 together. No request is lost.
 
+With --served, the server logs its answers and the posted actions, from which "data add"
+makes a ranker's training data. With --experiment, each user gets the ranker of one --arm,
+and "ringleader experiment" compares the arms.
+
 Other machines can reach the server only with --tls-cert, --tls-key and
 --password-file.`,
 		Example: "  ringleader serve demo-run/faulted --data demo-run/data\n" +
 			`  curl -d '{"user": "1", "count": 5, "explain": true}' http://127.0.0.1:7700/v1/recommend` + "\n" +
-			"  ringleader serve --ranker ranking-run --data shop   # sorts the candidates of requests",
+			"  ringleader serve --ranker ranking-run --data shop   # sorts the candidates of requests\n" +
+			"  ringleader serve run --data shop --served pages --experiment march --arm old=ranker-a --arm new=ranker-b",
 		Annotations: map[string]string{cli.FollowsRuns: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.TowersOnly {
 				cli.NoteUnused(cmd, "with --towers-only", "score")
 			}
-			if o.Ranker == "" {
+			if o.Ranker == "" && len(o.Arms) == 0 {
 				cli.NoteUnused(cmd, "without --ranker", "clock")
 			}
 			if o.Actions != "" {
@@ -59,6 +64,10 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f := cmd.Flags()
 	f.StringVar(&o.Data, "data", "", "URL: data set (required)")
 	addRankerFlags(cmd, &o)
+	f.StringVar(&o.Served, "served", "", "URL: log the answers and the posted actions as Parquet files in this folder or place on S3, which servers may share")
+	f.StringVar(&o.Experiment, "experiment", "", "NAME: assign each user to an --arm, by a hash of the user and this name")
+	f.StringArrayVar(&o.Arms, "arm", nil, "NAME=RUN: an arm with its ranker, or NAME=none for one without; the first arm is the control (repeatable)")
+	f.StringSliceVar(&o.ArmShares, "arm-share", nil, "NAME=PERCENT,...: the share of the users that an arm gets; arms without one divide the rest equally")
 	f.StringVar(&o.Listen, "listen", "127.0.0.1:7700", "HOST:PORT: address of the server")
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions of --data up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
 	addTowersFlag(cmd, &o.TowersOnly)
@@ -71,7 +80,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.ActionsPassword, "actions-password-file", "", "FILE: the password of --actions")
 	f.IntVar(&o.ActionsMiB, "actions-mib", server.DefaultActionsMiB, "N: MiB of memory for recent actions, without --actions; the least recently active users are dropped first")
 	f.DurationVar(&o.Reload, "reload", 10*time.Second, "DURATION: look for other data and newer checkpoints this often; 0: never")
-	f.IntVar(&o.Queue, "queue", 256, "N: waiting requests; further ones get status 429")
+	f.IntVar(&o.Queue, "queue", 256, "N: most waiting requests; further ones get status 429, as do those that would miss the deadline")
 	f.DurationVar(&o.Deadline, "deadline", time.Second, "DURATION: a request without an answer by then gets status 504")
 	f.DurationVar(&o.Drain, "drain", time.Second, "DURATION: after SIGTERM, answer new requests for this long, until clients and load balancers use other servers")
 	f.StringVar(&o.Cert, "tls-cert", "", "FILE: certificate of the server, as PEM; a renewed one is used without a restart")

@@ -3,18 +3,21 @@ package table
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/ringleader-dev/ringleader/internal/parquetfile"
 )
 
 // Writer writes one Parquet file.
 type Writer struct {
 	path  string
-	file  *os.File
+	file  *os.File // nil if the caller has given the destination
 	w     *parquet.GenericWriter[any]
 	index map[string]int // column of each field
 }
@@ -25,16 +28,19 @@ func Create(path string, columns parquet.Group) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write data set: %w", err)
 	}
+	t := newWriter(f, columns)
+	t.path, t.file = path, f
+	return t, nil
+}
+
+func newWriter(to io.Writer, columns parquet.Group) *Writer {
 	schema := parquet.NewSchema("table", columns)
-	t := &Writer{path: path, file: f, index: map[string]int{}}
+	t := &Writer{index: map[string]int{}}
 	for i, leaf := range schema.Columns() {
 		t.index[leaf[0]] = i
 	}
-	// By default, the file has the version of the library, and other versions would write other
-	// bytes.
-	t.w = parquet.NewGenericWriter[any](f, schema,
-		parquet.Compression(&parquet.Zstd), parquet.CreatedBy("ringleader", "1", ""))
-	return t, nil
+	t.w = parquet.NewGenericWriter[any](to, parquetfile.WriterOptions(schema, parquet.Compression(&parquet.Zstd))...)
+	return t
 }
 
 // Index returns the place of a column among the values of a row.
@@ -109,16 +115,53 @@ func NumberField(name string, value func(row int) float32) Field {
 	}}
 }
 
+// DoubleField is NumberField in double precision.
+func DoubleField(name string, value func(row int) float64) Field {
+	return Field{name, parquet.Optional(parquet.Leaf(parquet.DoubleType)), func(row int) parquet.Value {
+		x := value(row)
+		if math.IsNaN(x) {
+			return parquet.NullValue()
+		}
+		return parquet.DoubleValue(x).Level(0, 1, 0)
+	}}
+}
+
+// OptionalTextField is TextField with null for the empty text.
+func OptionalTextField(name string, value func(row int) string) Field {
+	f := TextField(name, value)
+	return Field{name, parquet.Optional(f.node), func(row int) parquet.Value {
+		v := f.value(row)
+		if len(v.ByteArray()) == 0 {
+			return parquet.NullValue()
+		}
+		return v.Level(0, 1, 0)
+	}}
+}
+
 // WriteFile writes a whole file, one column after the other. The same values give the same bytes.
 func WriteFile(path string, rows int, fields ...Field) error {
+	t, err := Create(path, listColumns(fields))
+	if err != nil {
+		return err
+	}
+	return errors.Join(t.nameFile(t.writeFields(rows, fields)), t.Close())
+}
+
+// Write is WriteFile for any destination.
+func Write(to io.Writer, rows int, fields ...Field) error {
+	t := newWriter(to, listColumns(fields))
+	return errors.Join(t.writeFields(rows, fields), t.w.Close())
+}
+
+func listColumns(fields []Field) parquet.Group {
 	columns := parquet.Group{}
 	for _, f := range fields {
 		columns[f.name] = f.node
 	}
-	t, err := Create(path, columns)
-	if err != nil {
-		return err
-	}
+	return columns
+}
+
+func (t *Writer) writeFields(rows int, fields []Field) (err error) {
 	values := make([]parquet.Value, min(rows, 1024))
 	for _, f := range fields {
 		column := t.index[f.name]
@@ -131,5 +174,5 @@ func WriteFile(path string, rows int, fields ...Field) error {
 			_, err = t.w.ColumnWriters()[column].WriteRowValues(some)
 		}
 	}
-	return errors.Join(t.nameFile(err), t.Close())
+	return err
 }

@@ -50,7 +50,7 @@ type Impressions struct {
 	Meta   dataset.Ranking
 	User   []int32
 	Chunk  []int64
-	Labels []int32 // bit l is label l
+	Labels []int32 // bit l is label l; see also impressions.UnknownBit
 	// Delay is the time after which a ranker knows an action. Score uses it.
 	Delay time.Duration
 	K     int // of HIT@k; 0 means 3
@@ -98,6 +98,13 @@ func Load(ctx context.Context, log *impressions.Log, s Selection) (*Impressions,
 			p.Chunk = append(p.Chunk, r.Chunk())
 			p.Labels = append(p.Labels, labels)
 		}
+	}
+	var isAnyKnown bool
+	for l := range p.Meta.Labels {
+		isAnyKnown = isAnyKnown || p.Knows(l)
+	}
+	if !isAnyKnown {
+		return nil, fmt.Errorf("%w, apart from those whose windows are still open; `ringleader data add` with an earlier --rank-cut keeps more days for it", ErrNoRequests)
 	}
 	p.findFirsts()
 	return p, nil

@@ -5,12 +5,14 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 )
 
 // AUC returns the area under the curve of a label, or 0 if all impressions have the label, or none.
 func (p *Impressions) AUC(s *Scores, label int) float64 {
-	return p.newAUC(label, s.of(label, len(p.Meta.Labels))).unweighted()
+	known := p.selectKnown(label)
+	return known.newAUC(label, known.pickScores(s, label)).unweighted()
 }
 
 // auc computes the area under the curve for draws of users. Its lists have the impressions by
@@ -110,6 +112,9 @@ func (p *Impressions) CompareLosses(s, old *Scores) *paired.Comparison {
 		u := &users[len(users)-1]
 		u.Weight++
 		for l := range labels {
+			if impressions.IsUnknown(bits, l) {
+				continue
+			}
 			u.New += crossEntropy(now[i*labels+l], bits>>l&1)
 			u.Old += crossEntropy(before[i*labels+l], bits>>l&1)
 		}

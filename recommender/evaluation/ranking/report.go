@@ -16,8 +16,10 @@ type Report struct {
 	Base        string        `json:"base"` // name of the ranker that the others are compared with
 	K           int           `json:"k"`    // of HIT@k
 	Labels      []LabelReport `json:"labels"`
-	Lists       []ListFigure  `json:"lists,omitempty"` // see AddLists
-	Notes       []string      `json:"notes,omitempty"` // reasons to doubt the figures
+	// Open has the labels without figures, whose windows are still open for all impressions.
+	Open  []string     `json:"open_labels,omitempty"`
+	Lists []ListFigure `json:"lists,omitempty"` // see AddLists
+	Notes []string     `json:"notes,omitempty"` // reasons to doubt the figures
 	// Against compares the model with another ranker, see CompareLosses.
 	Against *paired.Comparison `json:"against,omitempty"`
 }
@@ -77,7 +79,11 @@ type Ranker struct {
 func (p *Impressions) Compare(data string, rankers ...Ranker) *Report {
 	r := &Report{Data: data, Impressions: len(p.User), Base: rankers[0].Name, K: p.chooseK()}
 	for l, label := range p.Meta.Labels {
-		r.Labels = append(r.Labels, p.compareLabel(l, label, rankers))
+		if !p.Knows(l) {
+			r.Open = append(r.Open, label)
+			continue
+		}
+		r.Labels = append(r.Labels, p.selectKnown(l).compareLabel(l, label, rankers))
 	}
 	if !slices.ContainsFunc(r.Labels, func(l LabelReport) bool { return l.Users > 0 }) {
 		r.Notes = append(r.Notes, fmt.Sprintf("there is no HIT@3, because no request has %d or more impressions, with and without a label. "+
@@ -87,7 +93,7 @@ func (p *Impressions) Compare(data string, rankers ...Ranker) *Report {
 	return r
 }
 
-func (p *Impressions) compareLabel(l int, label string, rankers []Ranker) LabelReport {
+func (p knownRows) compareLabel(l int, label string, rankers []Ranker) LabelReport {
 	out := LabelReport{Label: label}
 	for _, bits := range p.Labels {
 		out.Positive += int(bits >> l & 1)
@@ -98,7 +104,6 @@ func (p *Impressions) compareLabel(l int, label string, rankers []Ranker) LabelR
 	out.RandomNDCG, out.RandomHitsAtK = random.ndcg.average(), random.hitsAtK.average()
 	out.Rate = float64(out.Positive) / float64(len(p.Labels))
 	out.ConstantLoss = measureEntropy(out.Rate)
-	labels := len(p.Meta.Labels)
 	var base []float64 // HIT@3 by user
 	var baseAUC []*auc
 	for _, ranker := range rankers {
@@ -107,16 +112,16 @@ func (p *Impressions) compareLabel(l int, label string, rankers []Ranker) LabelR
 		var areas []*auc
 		share := 1 / float64(len(ranker.Seeds))
 		for _, s := range ranker.Seeds {
-			o := p.measureOrder(l, s.orLogits(s.ChunkLogits).of(l, labels))
+			o := p.measureOrder(l, p.pickScores(s.orLogits(s.ChunkLogits), l))
 			hits, bySeed = addTo(hits, o.hitsAt3.means, share), append(bySeed, o.hitsAt3.average())
 			f.PageAUC += share * o.auc.average()
 			f.NDCG += share * o.ndcg.average()
 			f.HitsAtK += share * o.hitsAtK.average()
-			a := p.newAUC(l, s.of(l, labels))
+			a := p.newAUC(l, p.pickScores(s, l))
 			areas = append(areas, a)
 			f.AUC += share * a.unweighted()
 			if !ranker.Plain {
-				loss, rate := p.measureProbabilities(l, s.orLogits(s.LoggedLogits).of(l, labels))
+				loss, rate := p.measureProbabilities(l, p.pickScores(s.orLogits(s.LoggedLogits), l))
 				f.LogLoss += share * loss
 				f.Rate += share * rate
 			}

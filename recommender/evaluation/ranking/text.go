@@ -30,6 +30,9 @@ func WriteText(w io.Writer, reports ...*Report) error {
 	var b strings.Builder
 	for _, r := range reports {
 		r.writeLabels(&b)
+		for _, label := range r.Open {
+			fmt.Fprintf(&b, "\n%s: no figures, since its window is still open for all impressions\n", printable.Escape(label))
+		}
 		r.writeLists(&b)
 		for _, note := range r.Notes {
 			fmt.Fprintf(&b, "\nwarning: %s\n", printable.Escape(note))

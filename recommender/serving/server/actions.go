@@ -23,6 +23,8 @@ type ActionsRequest struct {
 	// Actions count once, however often they arrive. For the ranker, one without a time happens
 	// when it arrives.
 	Actions []Action `json:"actions"`
+	// Request is the Action.Request of the actions that have none.
+	Request string `json:"request,omitempty"`
 }
 
 // ActionsResponse confirms that actions are stored.
@@ -39,6 +41,7 @@ const DefaultActionsMiB = 128
 
 const (
 	maxID       = 1024 // bytes of an id that the server stores
+	probeLimit  = 3 * time.Second
 	forgetEvery = time.Second
 	forgetLimit = 10 * time.Second
 )
@@ -103,11 +106,11 @@ func openActions(ctx context.Context, o *Options) (*actionStore, error) {
 		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("open the store of actions: %w", err))
 	}
 	a.Store = shared
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, probeLimit)
 	defer cancel()
-	switch isRefused, err := shared.Ping(ctx); {
-	case isRefused:
-		err = fmt.Errorf("open the store of actions at %s: %w; want its user and password", shared.Address(), err)
+	switch isPermanent, err := shared.Probe(ctx); {
+	case isPermanent:
+		err = fmt.Errorf("open the store of actions at %s: %w; %s", shared.Address(), err, recent.Needs)
 		return nil, errors.Join(exitcode.With(exitcode.Input, err), shared.Close())
 	case err != nil:
 		o.Log.Warn("cannot reach the store of actions; answers lack recent actions until it is back", "address", shared.Address(), "error", err)
@@ -170,6 +173,12 @@ func (s *server) addActions(ctx context.Context, r *ActionsRequest) (*ActionsRes
 	c := s.readCatalogue()
 	actions, unknown, err := c.checkReported(r)
 	user, isGone := c.hashUser(r.User), c.isGone(r.User)
+	if err == nil && s.Served != nil && !isGone {
+		// Also if the store of recent actions fails, since not every client tries again.
+		for _, row := range c.describePosted(r, actions, s.now().UnixMilli()) {
+			s.Served.AddAction(row)
+		}
+	}
 	c.readers.Done()
 	if err != nil {
 		return nil, err
@@ -217,6 +226,9 @@ func (c *catalogue) checkReported(r *ActionsRequest) (actions []recent.Action, u
 		if a.Item == "" || len(a.Item) > maxID {
 			return nil, nil, badRequest("actions[%d]: item is %.40q: want an id of 1 to %d bytes", k, a.Item, maxID)
 		}
+		if id := cmp.Or(a.Request, r.Request); len(id) > maxID {
+			return nil, nil, badRequest("actions[%d]: request is %.40q: want an id of at most %d bytes", k, id, maxID)
+		}
 		checked, isKnown, err := c.checkAction(&a)
 		if err != nil {
 			return nil, nil, fmt.Errorf("actions[%d]: %w", k, err)
@@ -236,7 +248,7 @@ func (c *catalogue) checkReported(r *ActionsRequest) (actions []recent.Action, u
 func (s *server) handleActions(w http.ResponseWriter, r *http.Request) {
 	var request ActionsRequest
 	var response *ActionsResponse
-	err := decodeBody(w, r, &request)
+	err := decodeBody(w, r, maxActionsBody, &request)
 	if err == nil {
 		response, err = s.addActions(r.Context(), &request)
 	}
@@ -284,6 +296,9 @@ func (s *server) forgetGoneUsers(ctx context.Context, last goneUsers) goneUsers 
 	defer cancel()
 	if err := s.actions.Forget(ctx, users); err != nil {
 		s.metrics.failedActions.WithLabelValues("forget").Inc()
+		if s.stopping.Err() == nil {
+			s.Log.Warn("cannot delete the recent actions of erased or blocked users; answers ignore them, and the server tries again", "error", err)
+		}
 		return last
 	}
 	return gone

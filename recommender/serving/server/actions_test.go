@@ -45,7 +45,7 @@ func postActions(t *testing.T, s *server, user string, wantStatus int, actions .
 func serveBoth(t *testing.T, dir string, change func(*Options)) *server {
 	t.Helper()
 	return serveData(t, openFolder(t, dir), func(o *Options) {
-		o.Ranker, o.RankBy = newUntrainedRanker(t, o.Data), []float64{1}
+		o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, o.Data)}, []float64{1}
 		change(o)
 	})
 }
@@ -175,7 +175,7 @@ func TestRankerClock(t *testing.T) {
 func servePagesAlone(t *testing.T, d *dataset.Dataset, clock Clock) *server {
 	return serveData(t, d, func(o *Options) {
 		o.Model = nil
-		o.Ranker, o.RankBy = newUntrainedRanker(t, d), []float64{1}
+		o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, d)}, []float64{1}
 		o.Clock = clock
 	})
 }
@@ -195,7 +195,7 @@ func TestVectorsAreComputedOnce(t *testing.T) {
 	s := servePages(t, addLastDays(t, importPages(t, 9)), "former", true)
 	var retrieved, ranked atomic.Int64
 	for _, w := range s.pool.Load().workers {
-		w.towers, w.embedder = countingTowers{w.towers, &retrieved}, countingTowers{w.embedder, &ranked}
+		w.towers, w.embedders[0] = countingTowers{w.towers, &retrieved}, countingTowers{w.embedders[0], &ranked}
 	}
 	tomorrowMS := int64(pagelog.StartMS + (pagelog.Days+1)*dayMS)
 	today := []Action{{Item: "i1", TimeMS: tomorrowMS - 1000}}
@@ -359,9 +359,9 @@ func TestServersShareValkey(t *testing.T) {
 	}
 	waitForLoad()
 	duringLoad(valkey.Kill)
-	trained := *b.Ranker
-	trained.Trained = &dataset.RankerInputs{Encoding: b.pool.Load().ranker.Packer.Encoding()}
-	edition := &Edition{Data: next, AsOfMS: next.Meta().LastMS, Model: newUntrainedModel(t, next), Ranker: &trained, Done: func(error) {}}
+	trained := *b.Rankers[0]
+	trained.Trained = &dataset.RankerInputs{Encoding: b.pool.Load().rankers[0].Packer.Encoding()}
+	edition := &Edition{Data: next, AsOfMS: next.Meta().LastMS, Model: newUntrainedModel(t, next), Rankers: []*Model{&trained}, Done: func(error) {}}
 	b.NextEdition = func(context.Context) (*Edition, error) { return edition, nil }
 	duringLoad(func() {
 		if err := b.loadNextEdition(t.Context()); err != nil {
@@ -448,7 +448,7 @@ func TestActionWithoutTimeCountsAtMidnight(t *testing.T) {
 	s := serveData(t, d, func(o *Options) {
 		o.AsOfMS = midnightMS
 		o.Model = nil
-		o.Ranker = newUntrainedRanker(t, d)
+		o.Rankers = []*Model{newUntrainedRanker(t, d)}
 		o.RankBy = []float64{1}
 	})
 	for k, timeMS := range []int64{0, midnightMS} {

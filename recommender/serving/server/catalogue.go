@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/bitset"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
@@ -31,6 +32,9 @@ type catalogue struct {
 	surfaces []string
 	// The server has a model that finds items, and one that ranks them.
 	retrieves, ranks bool
+	// logs says that the server has a served log. values is for that, and may be nil.
+	logs   bool
+	values *impressions.CatalogueValues
 	// candidates of the page, if the server does not find items
 	pageItems []string
 	examples  []string // users that the page shows

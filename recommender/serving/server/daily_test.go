@@ -83,13 +83,14 @@ func TestWaitingRequestFollowsTheData(t *testing.T) {
 			}, nil
 		}
 	})
-	stopPool(s)
+	s.stopLanes()
 	request := Request{User: "user000001", Count: 60}
-	q, err := s.catalogue.checkRequest(&request, recall{}, s.pool.Load().findFeatureTable())
+	q, err := s.pool.Load().checkRequest(&request, recall{})
 	noError(t, err)
-	waiting := &task{ctx: t.Context(), request: &request, query: q, checked: s.catalogue, done: make(chan result, 1)}
+	waiting := &task{ctx: t.Context(), request: &request, query: q, checked: s.pool.Load(), done: make(chan result, 1)}
 	s.queue <- waiting
 	noError(t, s.loadNextEdition(t.Context()))
+	s.startLanes()
 	got, want := <-waiting.done, mustRecommend(t, s, request)
 	noError(t, got.err)
 	if !done || len(want.Items) != 20 || got.response.Actions != want.Actions || got.response.Items[0].Score != want.Items[0].Score {

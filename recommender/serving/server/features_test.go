@@ -8,18 +8,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"math/big"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
@@ -82,18 +83,18 @@ func servePages(t *testing.T, dir, user string, retrieves bool) *server {
 		what.Ranker.User = user
 		m, err := model.NewTrainable(what, d.Meta())
 		noError(t, err)
-		o.Ranker, o.RankBy = initialModel(t, m, what), []float64{1}
+		o.Rankers, o.RankBy = []*Model{initialModel(t, m, what)}, []float64{1}
 		if !retrieves {
 			o.Model = nil
 		}
 	})
 }
 
-func encodeFeatures(t *testing.T, features map[string]any) map[string]json.RawMessage {
+func encodeFeatures(t *testing.T, features map[string]any) map[string]served.Feature {
 	t.Helper()
 	text, err := json.Marshal(features)
 	noError(t, err)
-	var encoded map[string]json.RawMessage
+	var encoded map[string]served.Feature
 	noError(t, json.Unmarshal(text, &encoded))
 	return encoded
 }
@@ -125,7 +126,7 @@ func TestEveryEvaluatedPageGetsItsProbabilities(t *testing.T) {
 		{"later days", addLastDays(t, imported), "former", false},
 	} {
 		s := servePages(t, c.dir, c.user, c.retrieves)
-		rows := evaluateRanker(t, s.Data, s.Ranker, s.Device, ranking.Hourly)
+		rows := evaluateRanker(t, s.Data, s.Rankers[0], s.Device, ranking.Hourly)
 		if compared, _ := comparePages(t, s, rows, nil); compared != len(rows) {
 			t.Errorf("%s: the server has ranked %d of %d impressions", c.name, compared, len(rows))
 		}
@@ -184,8 +185,8 @@ func TestAServerWithLastNightsDataGivesTheNightlyProbabilities(t *testing.T) {
 	closing := pagelog.Row{User: "c1", Item: "i1", Page: "late", Click: true, TimeMS: pagelog.StartMS + today*pagelog.DayMS - 60_000}
 	night := addDay(importPages(t, today), []pagelog.Row{closing})
 	s := servePages(t, night, "pinnersage", false)
-	trained := *s.Ranker
-	trained.Trained = &dataset.RankerInputs{Encoding: s.pool.Load().ranker.Packer.Encoding()}
+	trained := *s.Rankers[0]
+	trained.Trained = &dataset.RankerInputs{Encoding: s.pool.Load().rankers[0].Packer.Encoding()}
 
 	lacking := pagelog.SelectDays(pageRows, today, today+1)
 	rows := evaluateRanker(t, openFolder(t, addDay(night, lacking)), &trained, s.Device, ranking.Nightly)
@@ -212,7 +213,7 @@ func TestUnknownCandidates(t *testing.T) {
 	}
 }
 
-func TestShortenRandomNumbers(t *testing.T) {
+func TestParseRandomDecimals(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	draw := func() string {
 		text := make([]byte, 1+random.IntN(5))
@@ -222,13 +223,22 @@ func TestShortenRandomNumbers(t *testing.T) {
 		return string(text)
 	}
 	for range 20_000 {
-		a, b := draw(), draw()
-		x, errA := strconv.ParseFloat(a, 64)
-		y, errB := strconv.ParseFloat(b, 64)
-		shortA, isNumber := shortenNumber(a)
-		shortB, _ := shortenNumber(b)
-		if isNumber != (errA == nil) || errA == nil && errB == nil && (shortA == shortB) != (x == y) {
-			t.Fatalf("%s is %q, and %s is %q", a, shortA, b, shortB)
+		text := draw()
+		want, isNumber := new(big.Rat).SetString(text)
+		got, ok := parseDecimal(text)
+		if ok != isNumber {
+			t.Fatalf("%s is a number: %t, want %t", text, ok, isNumber)
+		}
+		if !ok {
+			continue
+		}
+		if exact, _ := want.Float64(); got != exact {
+			t.Fatalf("%s is %g, want %g", text, got, exact)
+		}
+	}
+	for _, code := range []string{"1E3", "0x10", "inf", "12345678901234567"} {
+		if number, ok := parseDecimal(code); ok {
+			t.Errorf("the code %s is the number %g", code, number)
 		}
 	}
 }
@@ -270,11 +280,11 @@ func TestOmittedFeatures(t *testing.T) {
 	}
 
 	for body, want := range map[string]string{
-		`"candidates": ["i1"], "features": {"cost": 1}`:              `features has \"cost\": want some of price, weight, device, brand`,
+		`"candidates": ["i1"], "features": {"cost": 1}`:              `features has \"cost\", which no ranker reads, and lacks price, device`,
 		`"candidates": ["i1"], "features": {"price": [1, 2]}`:        "features.price has 2 values: want one for each of the 1 candidates",
 		`"features": {"price": [1]}`:                                 "features.price is a list",
 		`"candidates": ["i1"], "features": {"price": "9.9"}`:         "features.price has the value",
-		`"candidates": ["i1"], "features": {"price": [1e39]}`:        "features.price has the value 1e39",
+		`"candidates": ["i1"], "features": {"price": [1e39]}`:        "features.price has the value 1e+39",
 		`"candidates": ["i1"], "features": {"device": {"a": 1}}`:     "features.device has the value",
 		`"candidates": ["i1"], "features": {"price": 1, "PRICE": 2}`: "twice",
 	} {
@@ -301,66 +311,5 @@ func TestItemsThatOnlyTheRankerKnows(t *testing.T) {
 	}
 	if list := mustRecommend(t, s, Request{Actions: request.Actions, SkipSeen: true}); len(list.Items) != defaultCount || !list.Popular {
 		t.Errorf("a visitor with only that action gets %+v; want the popular items", list)
-	}
-}
-
-// The judge is encoding/json.
-func TestSplitValuesOfRandomLists(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	values := []string{"1", "-2.5e3", "null", "true", `"a,b"`, `"]"`, `"\""`, "[1,2]", `{"a":[1,2]}`, "0"}
-	for range 2000 {
-		var parts []string
-		for range random.IntN(5) {
-			parts = append(parts, strings.Repeat(" ", random.IntN(2))+values[random.IntN(1+random.IntN(len(values)))]+strings.Repeat("\n", random.IntN(2)))
-		}
-		text := "[" + strings.Join(parts, ",") + strings.Repeat(" ", random.IntN(2)) + "]"
-		var want []json.RawMessage
-		noError(t, json.Unmarshal([]byte(text), &want))
-		if got, isList := splitValues(nil, []byte(text)); !isList || fmt.Sprintf("%s", got) != fmt.Sprintf("%s", want) {
-			t.Fatalf("%s is %s, %t; want %s", text, got, isList, want)
-		}
-	}
-}
-
-// The judge is strconv.
-func TestParseRandomNumbers(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 100_000 {
-		text := make([]byte, random.IntN(11))
-		for i := range text {
-			text[i] = "0123456789012345678909..-e"[random.IntN(26)]
-		}
-		want, err := strconv.ParseFloat(string(text), 32)
-		if got, ok := parseNumber(text); ok != (err == nil) || ok && math.Float32bits(got) != math.Float32bits(float32(want)) {
-			t.Fatalf("%s is %v, %t; want %v, %v", text, got, ok, want, err)
-		}
-	}
-}
-
-// The judge is encoding/json, with parseNumber for each value.
-func TestParseRandomNumberLists(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	values := []string{"1", "-0", "12.25", "0.12345678", "-2.5e3", "null", "true", "1e39", `"1,2"`, "[1,2]", `{"a":1,"b":2}`}
-	spaces := []string{"", "", " ", "\n  "}
-	for range 20_000 {
-		var parts []string
-		for range random.IntN(5) {
-			value := values[random.IntN(1+random.IntN(len(values)))]
-			parts = append(parts, spaces[random.IntN(len(spaces))]+value+spaces[random.IntN(len(spaces))])
-		}
-		text := []byte("[" + strings.Join(parts, ",") + "]")
-		count := max(0, len(parts)-1+random.IntN(3))
-		var elements []json.RawMessage
-		noError(t, json.Unmarshal(text, &elements))
-		var want []float32
-		isValid := count > 0 && count == len(elements)
-		for _, element := range elements {
-			x, ok := parseNumber(element)
-			want = append(want, x)
-			isValid = isValid && ok
-		}
-		if got, ok := parseNumberList(text, count); ok != isValid || ok && fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Fatalf("%s for %d candidates is %v, %t; want %v, %t", text, count, got, ok, want, isValid)
-		}
 	}
 }

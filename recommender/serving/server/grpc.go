@@ -2,10 +2,10 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
 )
 
@@ -76,7 +77,7 @@ type actionService struct {
 
 // AddActions implements servingpb.ActionServiceServer.
 func (r *actionService) AddActions(ctx context.Context, call *servingpb.AddActionsRequest) (*servingpb.AddActionsResponse, error) {
-	response, err := r.server.addActions(ctx, &ActionsRequest{User: call.User, Actions: appendCallActions([]Action{}, call.Actions)})
+	response, err := r.server.addActions(ctx, &ActionsRequest{User: call.User, Request: call.Request, Actions: appendCallActions([]Action{}, call.Actions)})
 	if err != nil {
 		httpStatus, text := r.server.reportError(err)
 		return nil, status.Error(codeOf(httpStatus), text)
@@ -125,6 +126,7 @@ func readCall(c *servingpb.RecommendRequest) *Request {
 	r := &Request{User: c.User, Count: int(c.Count), SkipSeen: c.SkipSeen, Blocked: c.Blocked, Explain: c.Explain, Surface: c.Surface}
 	r.SkipActions = c.SkipActions
 	r.TimeMS = c.TimeMs
+	r.Request, r.Arm = c.Request, c.Arm
 	r.Features = readCallFeatures(c.Features)
 	if c.Allowed != nil {
 		r.Allowed = append([]string{}, c.Allowed.Items...)
@@ -145,40 +147,27 @@ func readCall(c *servingpb.RecommendRequest) *Request {
 
 func appendCallActions(to []Action, actions []*servingpb.Action) []Action {
 	for _, a := range actions {
-		to = append(to, Action{Item: a.Item, TimeMS: a.TimeMs, Action: a.Action, Surface: a.Surface, Duration: a.Duration})
+		to = append(to, Action{Item: a.Item, TimeMS: a.TimeMs, Action: a.Action, Surface: a.Surface, Duration: a.Duration, Request: a.Request})
 	}
 	return to
 }
 
-// readCallFeatures returns the features of a call as JSON, so that one parser checks all requests.
-func readCallFeatures(features map[string]*servingpb.Feature) map[string]json.RawMessage {
-	appendNumber := func(text []byte, x float64) []byte {
-		if math.IsNaN(x) {
-			return append(text, "null"...)
-		}
-		return strconv.AppendFloat(text, x, 'g', -1, 64)
-	}
-	all := make(map[string]json.RawMessage, len(features))
-	for name, f := range features {
-		text := []byte("null")
-		switch value := f.GetValue().(type) {
+func readCallFeatures(features map[string]*servingpb.Feature) map[string]served.Feature {
+	all := make(map[string]served.Feature, len(features))
+	for name, sent := range features {
+		var f served.Feature
+		switch value := sent.GetValue().(type) {
 		case *servingpb.Feature_Number:
-			text = appendNumber(nil, value.Number)
-		case *servingpb.Feature_Text:
-			text, _ = json.Marshal(value.Text) // texts always have JSON
-		case *servingpb.Feature_Texts:
-			text, _ = json.Marshal(append([]string{}, value.Texts.GetValues()...))
+			f.Append(value.Number, "")
 		case *servingpb.Feature_Numbers:
-			text = []byte("[")
-			for i, x := range value.Numbers.GetValues() {
-				if i > 0 {
-					text = append(text, ',')
-				}
-				text = appendNumber(text, x)
-			}
-			text = append(text, ']')
+			f = served.Feature{Numbers: value.Numbers.GetValues(), IsList: true}
+		case *servingpb.Feature_Texts:
+			texts := value.Texts.GetValues()
+			f = served.Feature{Numbers: slices.Repeat([]float64{math.NaN()}, len(texts)), Texts: texts, IsList: true}
+		default:
+			f.Append(math.NaN(), sent.GetText())
 		}
-		all[name] = text
+		all[name] = f
 	}
 	return all
 }
@@ -188,6 +177,7 @@ func writeCall(r *Response) *servingpb.RecommendResponse {
 	out := &servingpb.RecommendResponse{
 		Actions: int32(r.Actions), UnknownItems: r.Unknown, Step: int64(r.Step), State: r.State, RankerStep: int64(r.RankerStep), RankerState: r.RankerState,
 		Data: r.Data, AsOfMs: r.AsOfMS, Popular: r.Popular, DefaultFeatures: r.DefaultFeatures, RecentActionsMissing: r.RecentActionsMissing,
+		Request: r.Request, Experiment: r.Experiment, Arm: r.Arm, IgnoredFeatures: r.IgnoredFeatures,
 	}
 	for _, i := range r.Items {
 		item := &servingpb.Recommendation{Item: i.Item, Score: i.Score, Text: i.Text, Had: int32(i.Had), FoundAt: int32(i.FoundAt), Labels: i.Labels}

@@ -155,7 +155,7 @@ func TestRefusedCalls(t *testing.T) {
 // is refused because the first one is still in the queue.
 func TestCallOverload(t *testing.T) {
 	s := newTestServer(t, func(o *Options) { o.Queue, o.Deadline = 1, 50*time.Millisecond })
-	stopPool(s)
+	s.stopLanes()
 	service := &recommendService{server: s}
 	for _, want := range []codes.Code{codes.DeadlineExceeded, codes.ResourceExhausted} {
 		if _, err := service.Recommend(t.Context(), &servingpb.RecommendRequest{User: "user000001"}); status.Code(err) != want {

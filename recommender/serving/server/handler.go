@@ -1,21 +1,16 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
-	"reflect"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/ringleader-dev/ringleader/internal/strictjson"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
 )
 
@@ -25,54 +20,55 @@ func (s *server) newHandler() http.Handler {
 	private.HandleFunc("POST /v1/recommend", s.handleRecommend)
 	private.HandleFunc("POST /v1/actions", s.handleActions)
 	private.HandleFunc("GET /{$}", s.handlePage)
-	private.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
 	calls := newCallHandler(s)
 	private.Handle(pathOf(servingpb.RecommendService_ServiceDesc.ServiceName), calls)
 	private.Handle(pathOf(servingpb.ActionService_ServiceDesc.ServiceName), calls)
 	all := http.NewServeMux()
 	all.Handle(pathOf(grpc_health_v1.Health_ServiceDesc.ServiceName), s.withoutDeadline(calls))
 	all.HandleFunc("GET /healthz", s.handleHealth)
+	// An operator needs the metrics most when the limits refuse other requests.
+	all.Handle("/metrics", s.checkCaller(promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{})))
 	all.Handle("/", s.checkCaller(s.limitRequests(s.Queue+maxReading, private)))
 	return all
 }
 
-// limitRequests refuses requests while there are most others, so that slow clients with large
-// requests cannot use up the memory.
-func (s *server) limitRequests(most int, next http.Handler) http.Handler {
-	slots := make(chan struct{}, most)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-			next.ServeHTTP(w, r)
-		default:
-			s.writeError(w, r, errQueueFull)
-		}
-	})
+// recommend answers a client's request, or returns an error with a status for the client.
+func (s *server) recommend(ctx context.Context, r *Request) (*Response, error) {
+	if err := s.checkShown(r); err != nil {
+		return nil, err
+	}
+	answer, err := s.answerRequest(ctx, r)
+	if err == nil {
+		s.logPage(r, answer)
+	}
+	return answer, err
 }
 
-// recommend answers a request, or returns an error with a status for the client.
-func (s *server) recommend(ctx context.Context, r *Request) (*Response, error) {
+// answerRequest is recommend without the served log.
+func (s *server) answerRequest(ctx context.Context, r *Request) (*Response, error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, s.Deadline)
 	defer cancel()
-	c := s.readCatalogue()
-	recalled := s.recallActions(ctx, c, r.User)
-	q, err := c.checkRequest(r, recalled, s.pool.Load().findFeatureTable())
-	c.readers.Done()
+	p := s.usePool()
+	recalled := s.recallActions(ctx, p.catalogue, r.User)
+	q, err := p.checkRequest(r, recalled)
+	p.inUse.Done()
 	if err != nil {
 		return nil, err
 	}
-	t := &task{ctx: ctx, request: r, recalled: recalled, query: q, checked: c, done: make(chan result, 1)}
+	if s.isOverloaded() {
+		return nil, errOverloaded
+	}
+	t := &task{ctx: ctx, request: r, recalled: recalled, query: q, checked: p, done: make(chan result, 1)}
 	select {
 	case s.queue <- t:
 	default:
-		return nil, errQueueFull
+		return nil, errOverloaded
 	}
 	select {
 	case r := <-t.done:
 		if r.err == nil {
-			s.metrics.countAnswer(time.Since(began))
+			s.metrics.countAnswer(time.Since(began), r.response.Arm)
 		}
 		return r.response, r.err
 	case <-ctx.Done():
@@ -105,48 +101,14 @@ func (s *server) writeAnswer(w http.ResponseWriter, r *http.Request, response an
 }
 
 func (s *server) readAndRecommend(w http.ResponseWriter, r *http.Request) (*Response, error) {
-	if len(s.queue) == cap(s.queue) {
-		return nil, errQueueFull // without reading the body
+	if s.isOverloaded() {
+		return nil, errOverloaded // without reading the body
 	}
 	var request Request
-	if err := decodeBody(w, r, &request); err != nil {
+	if err := decodeBody(w, r, maxBody, &request); err != nil {
 		return nil, err
 	}
 	return s.recommend(r.Context(), &request)
-}
-
-func decodeBody(w http.ResponseWriter, r *http.Request, request any) error {
-	err := strictjson.Decode(http.MaxBytesReader(w, r.Body, maxBody), request)
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return refuse(http.StatusRequestEntityTooLarge, "the request has more than %d bytes", maxBody)
-	} else if err != nil {
-		return refuse(http.StatusBadRequest, "body: %s", describeJSONError(err))
-	}
-	return nil
-}
-
-// describeJSONError describes an error of a JSON body without the names of Go types.
-func describeJSONError(err error) string {
-	var wrong *json.UnmarshalTypeError
-	if errors.Is(err, io.EOF) {
-		return "it is empty: want a JSON object"
-	} else if !errors.As(err, &wrong) {
-		return err.Error()
-	}
-	want := "a JSON object"
-	switch wrong.Type.Kind() {
-	case reflect.Int, reflect.Int64:
-		want = "a whole number"
-	case reflect.Float32:
-		want = "a number"
-	case reflect.String:
-		want = "a string"
-	case reflect.Bool:
-		want = "true or false"
-	case reflect.Slice:
-		want = "a list"
-	}
-	return fmt.Sprintf("%s: got %s, want %s", cmp.Or(wrong.Field, "request"), wrong.Value, want)
 }
 
 func writeJSON(w http.ResponseWriter, status int, value any) {

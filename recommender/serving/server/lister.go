@@ -28,7 +28,7 @@ func OpenLister(ctx context.Context, o Options, like Request) (*Lister, error) {
 	}
 	l := &Lister{server: s, like: like}
 	like.Actions = []Action{}
-	if _, err := s.catalogue.checkRequest(&like, recall{}, s.pool.Load().findFeatureTable()); err != nil {
+	if _, err := s.pool.Load().checkRequest(&like, recall{}); err != nil {
 		return nil, errors.Join(exitcode.With(exitcode.Usage, err), l.Close())
 	}
 	return l, nil
@@ -99,7 +99,7 @@ func (l *Lister) makeTasks(first, end int, nowMS int64) ([]*task, error) {
 		}
 		request := l.like
 		request.User = user.ID
-		q, err := c.checkRequest(&request, recall{nowMS: nowMS}, l.server.pool.Load().findFeatureTable())
+		q, err := l.server.pool.Load().checkRequest(&request, recall{nowMS: nowMS})
 		if err != nil {
 			return nil, err
 		}

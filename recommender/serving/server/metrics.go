@@ -15,11 +15,14 @@ import (
 // recentAnswers is the number of answers from which the quantiles are computed.
 const recentAnswers = 4096
 
+var answerBuckets = []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5}
+
 // metrics counts requests and answers.
 type metrics struct {
 	registry               *prometheus.Registry
 	requests               *prometheus.CounterVec // by HTTP status
 	answers                prometheus.Histogram
+	armAnswers             *prometheus.HistogramVec // nil without an experiment
 	recent                 recentQuantiles
 	reloads, failedReloads prometheus.Counter
 	failedBlocked          prometheus.Counter
@@ -36,7 +39,7 @@ func newMetrics(s *server) *metrics {
 		Name: "ringleader_requests_total", Help: "Requests for recommendations and posts of actions, by HTTP status."}, []string{"code"})
 	m.answers = add.NewHistogram(prometheus.HistogramOpts{
 		Name: "ringleader_answer_seconds", Help: "Time from a request to its answer.",
-		Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5}})
+		Buckets: answerBuckets})
 	m.reloads = add.NewCounter(prometheus.CounterOpts{
 		Name: "ringleader_model_reloads_total", Help: "Newer models that the server has loaded."})
 	m.failedReloads = add.NewCounter(prometheus.CounterOpts{
@@ -76,23 +79,44 @@ func newMetrics(s *server) *metrics {
 	gauge("ringleader_queue_capacity", "Largest number of waiting requests.", func() int { return cap(s.queue) })
 	add.NewGaugeFunc(prometheus.GaugeOpts{Name: "ringleader_data_as_of_seconds", Help: "Unix time up to which the server knows actions."},
 		func() float64 { return float64(s.pool.Load().asOfMS) / 1000 })
-	step := func(stage int) func() int {
-		return func() int { return int(s.pool.Load().models[stage].Step) }
-	}
 	if s.Model != nil {
-		gauge("ringleader_model_step", "Training step of the model.", step(findStage))
+		gauge("ringleader_model_step", "Training step of the model.", func() int { return int(s.pool.Load().models.finder.Step) })
 	}
-	if s.Ranker != nil {
-		gauge("ringleader_ranker_step", "Training step of the ranker.", step(rankStage))
+	for arm, ranker := range s.Rankers {
+		step := prometheus.GaugeOpts{Name: "ringleader_ranker_step", Help: "Training step of the ranker."}
+		if s.Experiment != nil {
+			step.ConstLabels = prometheus.Labels{"arm": s.Experiment.Arms[arm].Name}
+		}
+		if ranker != nil {
+			add.NewGaugeFunc(step, func() float64 { return float64(s.pool.Load().models.rankers[arm].Step) })
+		}
+	}
+	if d := s.Experiment; d != nil {
+		m.armAnswers = add.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "ringleader_arm_answer_seconds", Help: "Time from a request to its answer, by the arm of the experiment.",
+			Buckets: answerBuckets, ConstLabels: prometheus.Labels{"experiment": d.Name}}, []string{"arm"})
+		for _, arm := range d.Arms {
+			m.armAnswers.WithLabelValues(arm.Name)
+		}
+	}
+	if log := s.Served; log != nil {
+		add.NewCounterFunc(prometheus.CounterOpts{Name: "ringleader_served_rows_total", Help: "Rows that the server has written to the served log."},
+			func() float64 { return float64(log.CountRows().Written) })
+		add.NewCounterFunc(prometheus.CounterOpts{Name: "ringleader_served_dropped_rows_total", Help: "Rows of the served log that were dropped for lack of memory."},
+			func() float64 { return float64(log.CountRows().Dropped) })
+		gauge("ringleader_served_waiting_rows", "Rows of the served log that are only in memory.", func() int { return int(log.CountRows().Waiting) })
 	}
 	return m
 }
 
 // countAnswer counts an answer with status 200 and its duration.
-func (m *metrics) countAnswer(d time.Duration) {
+func (m *metrics) countAnswer(d time.Duration, arm string) {
 	m.countStatus(http.StatusOK)
 	m.answers.Observe(d.Seconds())
 	m.recent.add(d.Seconds())
+	if m.armAnswers != nil {
+		m.armAnswers.WithLabelValues(arm).Observe(d.Seconds())
+	}
 }
 
 func (m *metrics) countStatus(status int) {

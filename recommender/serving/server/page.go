@@ -6,9 +6,10 @@ import (
 	_ "embed" // the template of the page
 	"fmt"
 	"html/template"
+	"math"
 	"net/http"
-	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,12 +29,21 @@ const (
 var pageHTML string
 
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
-	"percent": func(x float64) int { return int(100*x + .5) },
+	"percent": formatPercent,
 }).Parse(pageHTML))
+
+// formatPercent keeps two digits of a small share, since most probabilities of a ranker are small.
+func formatPercent(x float64) string {
+	decimals := 0
+	for limit := .0995; math.Abs(x) < limit && x != 0 && decimals < 6; limit /= 10 {
+		decimals++
+	}
+	return strconv.FormatFloat(100*x, 'f', decimals, 64)
+}
 
 // page holds the data of the template. The address of a page has the whole choice of its reader:
 //
-//	?user=ID&add=ITEM&add=ITEM&action=TYPE&new=1&surface=PLACE&find=TEXT
+//	?user=ID&visitor=1&add=ITEM&action=TYPE&new=1&surface=PLACE&arm=NAME&feature.NAME=VALUE&find=TEXT
 type page struct {
 	choice
 	Data         string
@@ -41,6 +51,11 @@ type page struct {
 	Ranker       ringleader.Step // 0 without a ranker
 	Surfaces     []string        // places where items are shown, for the ranker
 	Users        []exampleUser
+	VisitorLink  string
+	IsUnknown    bool // the server does not know the user
+	Arms         []string
+	AnsweredArm  string
+	Fields       []featureField
 	Types        []string
 	Actions      int // of the user, with the added ones
 	History      []pastAction
@@ -52,24 +67,14 @@ type page struct {
 	Milliseconds string // from the request to the answer
 }
 
-// choice is what the reader of the page has chosen.
-type choice struct {
-	User    string
-	Added   []string // items, oldest first
-	Action  string   // type of the added actions
-	New     bool     // leave out items of the user's actions
-	Surface string   // where the items are shown, for the ranker
-	Find    string   // text of the search for items
-}
-
 type exampleUser struct {
 	ID, Link string
 	Chosen   bool
 }
 
 type pastAction struct {
-	Text, Action, Time string
-	Remove             string // link that removes the action; empty for actions of the data set
+	Item, Text, Action, Time string
+	Remove                   string // link that removes the action; empty for actions of the data set
 }
 
 type rankedItem struct {
@@ -80,35 +85,14 @@ type rankedItem struct {
 	Add    string // link that adds an action with the item
 }
 
-type foundItem struct{ Text, Add string }
-
-// link returns the address of the page for a choice.
-func (c choice) link() string {
-	v := url.Values{"user": {c.User}, "add": c.Added}
-	if c.Action != "" {
-		v.Set("action", c.Action)
-	}
-	if c.New {
-		v.Set("new", "1")
-	}
-	if c.Surface != "" {
-		v.Set("surface", c.Surface)
-	}
-	return "/?" + v.Encode()
-}
-
-// withAdded returns the choice with one more action.
-func (c choice) withAdded(item string) choice {
-	c.Added = append(slices.Clip(c.Added), item)
-	return c
-}
+type foundItem struct{ Item, Text, Add string }
 
 func (s *server) handlePage(w http.ResponseWriter, r *http.Request) {
-	v := r.URL.Query()
-	p := &page{choice: choice{v.Get("user"), v["add"], v.Get("action"), v.Get("new") != "", v.Get("surface"), strings.TrimSpace(v.Get("find"))}}
+	p := &page{choice: readChoice(r.URL.Query())}
 	status := http.StatusOK
 	if err := s.fillPage(r.Context(), p); err != nil {
 		status, p.Problem = s.reportError(err)
+		p.IsUnknown = status == http.StatusNotFound
 	}
 	var text bytes.Buffer
 	if err := pageTemplate.Execute(&text, p); err != nil {
@@ -138,10 +122,13 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 		if c.isGone(id) {
 			continue
 		}
-		other := choice{User: id, Action: p.Action, New: p.New, Surface: p.Surface}
-		p.Users = append(p.Users, exampleUser{ID: id, Link: other.link(), Chosen: id == p.User})
+		p.Users = append(p.Users, exampleUser{ID: id, Link: p.withUser(id).link(), Chosen: id == p.User})
 	}
-	if p.User == "" && len(p.Users) > 0 {
+	if p.VisitorLink = p.withUser("").link(); s.Experiment != nil {
+		p.Arms = s.Experiment.ListArms()
+	}
+	p.listFields(nil)
+	if p.User == "" && !p.Visitor && len(p.Users) > 0 {
 		p.User, p.Users[0].Chosen = p.Users[0].ID, true
 	}
 	if p.Action == "" {
@@ -150,7 +137,10 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 	if len(p.Added) > mostAdded {
 		return refuse(http.StatusBadRequest, "%d actions were added: want at most %d", len(p.Added), mostAdded)
 	}
-	request := Request{User: p.User, SkipSeen: p.New, Explain: true, Surface: p.Surface, Candidates: c.pageItems}
+	request := Request{User: p.User, SkipSeen: p.New, Explain: true, Surface: p.Surface, Candidates: c.pageItems, Arm: p.Arm}
+	if request.Features = p.makeFeatures(); p.User == "" {
+		p.Visitor, request.Actions = true, []Action{}
+	}
 	p.Scope = fmt.Sprintf("%d items", len(c.popularity.order))
 	if c.pageItems != nil {
 		request.Count, p.Scope = defaultCount, fmt.Sprintf("the %d items that were shown most", len(c.pageItems))
@@ -159,18 +149,20 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 	var err error
 	for k, item := range p.Added {
 		if k == len(p.Added)-1 {
-			if before, err = s.recommend(ctx, &request); err != nil {
+			if before, err = s.answerRequest(ctx, &request); err != nil {
 				return err
 			}
 		}
 		request.Actions = append(request.Actions, Action{Item: item, Action: p.Action, Surface: c.firstSurface()})
 	}
 	began := time.Now()
-	now, err := s.recommend(ctx, &request)
+	now, err := s.answerRequest(ctx, &request)
 	if err != nil {
 		return err
 	}
 	p.Milliseconds, p.Step, p.Ranker, p.Actions = fmt.Sprintf("%.1f", 1000*time.Since(began).Seconds()), now.Step, now.RankerStep, now.Actions
+	p.AnsweredArm = now.Arm
+	p.listFields(now.DefaultFeatures)
 	p.addItems(now, before)
 	p.History = c.listHistory(p.choice, s.recallActions(ctx, c, p.User))
 	p.LacksRecent = now.RecentActionsMissing
@@ -229,11 +221,11 @@ func (c *catalogue) listHistory(now choice, recalled recall) []pastAction {
 	for k, id := range slices.Backward(now.Added) {
 		without := now
 		without.Added = slices.Concat(now.Added[:k], now.Added[k+1:])
-		text := id
+		var text string
 		if i, ok := c.findItem(id); ok {
-			text = c.describeItem(i)
+			text = c.itemText(i)
 		}
-		list = append(list, pastAction{Text: text, Action: now.Action, Time: "added", Remove: without.link()})
+		list = append(list, pastAction{Item: id, Text: text, Action: now.Action, Time: "added", Remove: without.link()})
 	}
 	var q query
 	if c.readHistory(&q, &Request{User: now.User}, recalled) != nil {
@@ -245,17 +237,12 @@ func (c *catalogue) listHistory(now choice, recalled recall) []pastAction {
 func (c *catalogue) describeActions(s *dataset.Sequence) []pastAction {
 	var list []pastAction
 	for i := len(s.Item) - 1; i >= max(0, len(s.Item)-shownActions); i-- {
-		list = append(list, pastAction{Text: c.describeItem(s.Item[i]), Action: c.meta.Types[s.Action[i]], Time: time.UnixMilli(s.TimeMS[i]).UTC().Format("2 Jan 2006")})
+		list = append(list, pastAction{
+			Item: c.itemID(s.Item[i]), Text: c.itemText(s.Item[i]), Action: c.meta.Types[s.Action[i]],
+			Time: time.UnixMilli(s.TimeMS[i]).UTC().Format("2 Jan 2006"),
+		})
 	}
 	return list
-}
-
-// describeItem returns the text of an item, or its id if it has no text.
-func (c *catalogue) describeItem(i int32) string {
-	if text := c.itemText(i); text != "" {
-		return text
-	}
-	return c.itemID(i)
 }
 
 // searchItems returns the first items whose text or id contains all words of the search.
@@ -273,7 +260,7 @@ func (c *catalogue) searchItems(ctx context.Context, now choice) []foundItem {
 		id := c.itemID(i)
 		text := strings.ToLower(c.itemText(i) + " " + id)
 		if !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) }) {
-			found = append(found, foundItem{c.describeItem(i), now.withAdded(id).link()})
+			found = append(found, foundItem{id, c.itemText(i), now.withAdded(id).link()})
 		}
 	}
 	return found

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/recommender/experiment"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 )
@@ -25,7 +25,7 @@ type task struct {
 	request  *Request
 	recalled recall
 	query    *query
-	checked  *catalogue // whose numbers query has
+	checked  *pool // whose numbers query has
 	done     chan result
 }
 
@@ -34,26 +34,22 @@ type result struct {
 	err      error
 }
 
-// The stages of an answer.
-const (
-	findStage = iota
-	rankStage
-)
+// models are the models of a pool. Each may be nil.
+type models struct {
+	finder  *Model
+	rankers []*Model // by arm
+}
 
-// models has the model of each stage, or nil.
-type models [2]*Model
-
-// pool answers tasks with a retriever, a ranker, or both.
+// pool answers tasks with a retriever, rankers, or both.
 type pool struct {
 	*catalogue
-	queue     <-chan *task
-	models    models
-	retriever *retriever
-	ranker    *sorter
-	workers   []*worker
-	stop      chan struct{}
-	stopping  sync.Once
-	running   sync.WaitGroup
+	models     models
+	retriever  *retriever
+	rankers    []*sorter          // by arm; nil for one without a ranker
+	experiment *experiment.Design // nil: there is one arm
+	shares     string             // of the experiment, for the served log
+	workers    []*worker
+	inUse      sync.WaitGroup // by handlers and lanes
 }
 
 // worker answers tasks on one lane of the device.
@@ -63,31 +59,39 @@ type worker struct {
 	towers model.Towers
 	search *scoring.Searcher
 	batch  dataset.Batch
-	// for the ranker
-	scorer   *model.Scorer
-	requests impressions.Batch
-	embedder model.Towers // of ranker.embedder
+	// for the rankers
+	scorers   []*model.Scorer // by arm
+	embedders []model.Towers  // by arm, of sorter.embedder
+	requests  impressions.Batch
 }
 
-// startPool loads the models onto the device, and prepares a worker for each lane. They answer no
-// task before switchPool.
+// startPool loads the models onto the device, and prepares a worker for each lane.
 func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool, err error) {
-	p := &pool{catalogue: c, queue: s.queue, models: m, stop: make(chan struct{})}
+	p := &pool{catalogue: c, models: m, rankers: make([]*sorter, len(m.rankers)), experiment: s.Experiment}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())
 		}
 	}()
-	if err := cmp.Or(m[findStage].checkParameters("model"), m[rankStage].checkParameters("ranker")); err != nil {
+	if p.experiment != nil {
+		p.shares = p.experiment.FormatShares()
+	}
+	if err := m.finder.checkParameters("model"); err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
-	if m[findStage] != nil {
-		if p.retriever, err = s.openRetriever(ctx, c, m[findStage]); err != nil {
+	if m.finder != nil {
+		if p.retriever, err = s.openRetriever(ctx, c, m.finder); err != nil {
 			return nil, err
 		}
 	}
-	if m[rankStage] != nil {
-		if p.ranker, err = s.openRanker(ctx, c, m[rankStage], p.retriever); err != nil {
+	for arm, ranker := range m.rankers {
+		if err = ranker.checkParameters("ranker"); err == nil && ranker != nil {
+			p.rankers[arm], err = s.openRanker(ctx, c, ranker, p.retriever)
+		}
+		if err != nil && p.experiment != nil {
+			err = fmt.Errorf("arm %s: %w", p.nameArm(arm), err)
+		}
+		if err != nil {
 			return nil, exitcode.With(exitcode.Input, err)
 		}
 	}
@@ -107,37 +111,24 @@ func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool
 	return p, nil
 }
 
-// switchPool lets next answer the tasks, and returns the pool before it, which may be nil. The old
-// workers stop first, so that a client never gets an older model's answer after a newer one's.
-func (s *server) switchPool(next *pool) *pool {
-	old := s.pool.Load()
-	if old != nil {
-		old.stopWorkers()
-	}
-	s.pool.Store(next)
-	if next.queue != nil { // a Lister calls the workers itself
-		for _, w := range next.workers {
-			next.running.Go(w.answerTasks)
-		}
-	}
-	return old
-}
-
 // addWorker adds the worker of a lane, also after an error, so that close releases its memory.
 func (p *pool) addWorker(s *server, lane int) (err error) {
-	w := &worker{pool: p}
+	w := &worker{pool: p, scorers: make([]*model.Scorer, len(p.rankers)), embedders: make([]model.Towers, len(p.rankers))}
 	p.workers = append(p.workers, w)
 	if r := p.retriever; r != nil {
 		w.towers = r.towers.Towers[lane]
 		w.search, err = r.search.NewSearcher()
 	}
-	if r := p.ranker; r != nil && err == nil {
-		w.scorer, err = r.Network.NewScorer(s.Device, r.Params, r.Ranker.Items)
+	for arm, r := range p.rankers {
+		if r == nil || err != nil {
+			continue
+		}
+		w.scorers[arm], err = r.Network.NewScorer(s.Device, r.Params, r.Ranker.Items)
 		if err == nil && s.Host != nil {
-			err = w.scorer.PlaceInput(s.Host, r.Params, s.Placement)
+			err = w.scorers[arm].PlaceInput(s.Host, r.Params, s.Placement)
 		}
 		if r.embedder != nil {
-			w.embedder = r.embedder.Towers[lane]
+			w.embedders[arm] = r.embedder.Towers[lane]
 		}
 	}
 	return err
@@ -157,44 +148,23 @@ func (m *Model) checkParameters(name string) error {
 	return nil
 }
 
-// findFeatureTable returns nil without a ranker.
-func (p *pool) findFeatureTable() *featureTable {
-	if p.ranker == nil {
-		return nil
-	}
-	return p.ranker.features
-}
-
-// stopWorkers returns when the workers have finished their current tasks.
-func (p *pool) stopWorkers() {
-	p.stopping.Do(func() { close(p.stop) })
-	p.running.Wait()
-}
-
-// isStopping tells whether stopWorkers has been called.
-func (p *pool) isStopping() bool {
-	select {
-	case <-p.stop:
-		return true
-	default:
-		return false
-	}
-}
-
-// close stops the workers, and releases the device memory.
-func (p *pool) close() error {
-	p.stopWorkers()
-	var err error
+// close waits until the pool is no longer in use, and releases the device memory.
+func (p *pool) close() (err error) {
+	p.inUse.Wait()
 	for _, w := range p.workers {
-		if w.scorer != nil {
-			err = errors.Join(err, w.scorer.Close())
+		for _, scorer := range w.scorers {
+			if scorer != nil {
+				err = errors.Join(err, scorer.Close())
+			}
 		}
 		if w.search != nil {
 			err = errors.Join(err, w.search.Close())
 		}
 	}
-	if p.ranker != nil && p.ranker.ownsEmbedder {
-		err = errors.Join(err, p.ranker.embedder.Close())
+	for _, r := range p.rankers {
+		if r != nil && r.ownsEmbedder {
+			err = errors.Join(err, r.embedder.Close())
+		}
 	}
 	if p.retriever != nil {
 		err = errors.Join(err, p.retriever.close())
@@ -202,48 +172,12 @@ func (p *pool) close() error {
 	return err
 }
 
-// answerTasks answers tasks until the pool stops.
-func (w *worker) answerTasks() {
-	tasks := make([]*task, 0, tasksAtATime)
-	for !w.isStopping() { // select alone could prefer the queue, and prolong a switch of models
-		select {
-		case <-w.stop:
-			return
-		case t := <-w.queue:
-			tasks = w.collectTasks(append(tasks[:0], t))
-		}
-		if len(tasks) == 0 {
-			continue
-		}
-		if err := w.answerTogether(tasks); err != nil {
-			for _, t := range tasks {
-				t.done <- result{err: err}
-			}
-		}
-	}
-}
-
-// collectTasks adds this worker's part of the waiting tasks to the first one, without waiting for
-// more, and drops those whose clients no longer wait.
-func (w *worker) collectTasks(tasks []*task) []*task {
-	part := min(1+len(w.queue)/len(w.workers), tasksAtATime)
-	for len(tasks) < part {
-		select {
-		case t := <-w.queue:
-			tasks = append(tasks, t)
-		default:
-			part = len(tasks) // other workers were faster
-		}
-	}
-	return slices.DeleteFunc(tasks, func(t *task) bool { return t.ctx.Err() != nil || !w.adoptTask(t) })
-}
-
-// adoptTask checks the request of a task again if the server has changed its data or its ranker
-// since. It tells whether the task still needs an answer.
+// adoptTask checks the request of a task again if the server has changed its data or a model since.
+// It tells whether the task still needs an answer.
 func (w *worker) adoptTask(t *task) bool {
 	var err error
-	if t.checked != w.catalogue || t.query.table != w.findFeatureTable() {
-		t.query, err = w.checkRequest(t.request, t.recalled, w.findFeatureTable())
+	if t.checked != w.pool {
+		t.query, err = w.checkRequest(t.request, t.recalled)
 	}
 	if err != nil {
 		t.done <- result{err: err}
@@ -253,31 +187,48 @@ func (w *worker) adoptTask(t *task) bool {
 
 // answerTogether answers tasks in one batch. If it returns an error, which is that of the device,
 // no task has got a result.
-func (w *worker) answerTogether(tasks []*task) (err error) {
-	found := make([][]Recommendation, len(tasks))
+func (w *worker) answerTogether(tasks []*task) error {
 	if w.retriever != nil {
-		err = w.retrieveItems(tasks, found)
-		for k, t := range tasks {
-			found[k] = append(found[k], t.query.unretrieved...)
-		}
-	} else {
-		for k, t := range tasks {
-			found[k] = t.query.listCandidates()
+		if err := w.retrieveItems(tasks); err != nil {
+			return err
 		}
 	}
-	if err == nil && w.ranker != nil {
-		err = w.sortFound(tasks, found)
+	byArm := make([][]*query, len(w.rankers))
+	for _, t := range tasks {
+		q := t.query
+		if w.retriever != nil {
+			q.found = append(q.found, q.unretrieved...)
+		} else {
+			q.found = q.listCandidates()
+		}
+		if q.ranker != nil {
+			byArm[q.arm] = append(byArm[q.arm], q)
+		} else {
+			q.found = q.found[:min(len(q.found), q.count)]
+		}
 	}
-	if err != nil {
-		return err
-	}
-	for k, t := range tasks {
-		if i := slices.IndexFunc(found[k], func(r Recommendation) bool { return isNotFinite(r.Score) }); i >= 0 {
-			id, score := w.nameItem(t.query, found[k][i].index), found[k][i].Score
-			t.done <- result{err: fmt.Errorf("item %s has the score %g; want finite numbers", id, score)}
+	for arm, queries := range byArm {
+		if len(queries) == 0 {
 			continue
 		}
-		t.done <- result{response: w.describeFound(t.query, found[k])}
+		if err := w.sortFound(arm, queries); err != nil {
+			return err
+		}
+	}
+	for _, t := range tasks {
+		t.done <- w.finishTask(t)
 	}
 	return nil
+}
+
+func (w *worker) finishTask(t *task) result {
+	q := t.query
+	if i := slices.IndexFunc(q.found, func(r Recommendation) bool { return isNotFinite(r.Score) }); i >= 0 {
+		return result{err: fmt.Errorf("item %s has the score %g; want finite numbers", w.nameItem(q, q.found[i].index), q.found[i].Score)}
+	}
+	answer := w.describeFound(q)
+	if w.logs {
+		answer.page = w.describePage(t, answer)
+	}
+	return result{response: answer}
 }

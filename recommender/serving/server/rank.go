@@ -15,7 +15,7 @@ var removed = math.Inf(-1)
 // countFound returns how many items a query needs: as many as the ranker sorts if there is one.
 func (w *worker) countFound(q *query) int {
 	switch {
-	case w.ranker == nil:
+	case q.ranker == nil:
 		return q.count
 	case q.candidates:
 		return max(q.count, candidatesToRank, len(q.allowed))
@@ -48,16 +48,20 @@ func (w *worker) selectItems(q *query, list scoring.Shortlist) (best []Recommend
 }
 
 // describeFound returns the response with the items of a query.
-func (w *worker) describeFound(q *query, items []Recommendation) *Response {
-	r := &Response{Items: append([]Recommendation{}, items...), Actions: len(q.past.Item), Unknown: q.unknown, DefaultFeatures: q.defaults}
+func (w *worker) describeFound(q *query) *Response {
+	r := &Response{Items: append([]Recommendation{}, q.found...), Actions: len(q.past.Item), Unknown: q.unknown}
+	r.DefaultFeatures, r.IgnoredFeatures = q.defaults, q.ignored
+	if w.experiment != nil {
+		r.Experiment, r.Arm = w.experiment.Name, w.nameArm(q.arm)
+	}
 	r.AsOfMS, r.Data = w.asOfMS, w.meta.Name
 	r.RecentActionsMissing = q.lacksRecent
 	if w.retriever != nil {
 		r.Popular = len(q.history.Item) == 0
 		r.Step, r.State = w.retriever.Step, w.retriever.State.String()
 	}
-	if w.ranker != nil {
-		r.RankerStep, r.RankerState = w.ranker.Step, w.ranker.State.String()
+	if q.ranker != nil {
+		r.RankerStep, r.RankerState = q.ranker.Step, q.ranker.State.String()
 	}
 	for k := range r.Items {
 		item := &r.Items[k]

@@ -35,7 +35,7 @@ func newUntrainedRanker(t *testing.T, d *dataset.Dataset) *Model {
 // newRankingServer returns a server whose ranker sorts by the first label.
 func newRankingServer(t *testing.T) *server {
 	t.Helper()
-	return newTestServer(t, func(o *Options) { o.Ranker, o.RankBy = newUntrainedRanker(t, o.Data), []float64{1, 0} })
+	return newTestServer(t, func(o *Options) { o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, o.Data)}, []float64{1, 0} })
 }
 
 // evaluatedRow is an impression of the evaluation, with the probability of each label.
@@ -80,7 +80,7 @@ func evaluateRanker(t *testing.T, d *dataset.Dataset, m *Model, dev device.Devic
 // numbers, which depends on the number of impressions that are scored together.
 func TestRankerScores(t *testing.T) {
 	s := newRankingServer(t)
-	rows := evaluateRanker(t, s.Data, s.Ranker, s.Device, ranking.Hourly)
+	rows := evaluateRanker(t, s.Data, s.Rankers[0], s.Device, ranking.Hourly)
 	for _, row := range rows {
 		s.catalogue.asOfMS = row.timeMS - 1
 		answer := mustRecommend(t, s, Request{User: row.user, Candidates: []string{row.item}, Surface: row.surface})
@@ -155,11 +155,11 @@ func TestRankerTogether(t *testing.T) {
 	var want []Response
 	for _, r := range []Request{{User: "user000001", Surface: "home"}, {User: "user000002", Surface: "search", Candidates: []string{}}, {User: "user000003", Surface: "search", Count: 30}} {
 		want = append(want, mustRecommend(t, s, r))
-		q, err := s.catalogue.checkRequest(&r, recall{}, s.pool.Load().findFeatureTable())
+		q, err := s.pool.Load().checkRequest(&r, recall{})
 		noError(t, err)
 		tasks = append(tasks, &task{query: q, done: make(chan result, 1)})
 	}
-	stopPool(s)
+	s.stopLanes()
 	noError(t, s.pool.Load().workers[0].answerTogether(tasks))
 	for k, one := range tasks {
 		got := (<-one.done).response
@@ -174,7 +174,7 @@ func TestRankerTogether(t *testing.T) {
 func TestRankerAlone(t *testing.T) {
 	both := newRankingServer(t)
 	alone := newTestServer(t, func(o *Options) {
-		o.Model, o.Ranker, o.RankBy = nil, newUntrainedRanker(t, o.Data), []float64{1, 0}
+		o.Model, o.Rankers, o.RankBy = nil, []*Model{newUntrainedRanker(t, o.Data)}, []float64{1, 0}
 	})
 	shown := alone.catalogue.pageItems
 	past, _ := alone.catalogue.findUser("user000002")
@@ -204,9 +204,9 @@ func TestRankerAlone(t *testing.T) {
 // TestRankerReload: the server keeps its ranker if the newer one is damaged.
 func TestRankerReload(t *testing.T) {
 	s := newRankingServer(t)
-	next := *s.Ranker
+	next := *s.Rankers[0]
 	next.Step, next.State = 8, 0xFACE
-	s.NextRanker = func(context.Context) (*Model, error) { return &next, nil }
+	s.NextRanker = func(context.Context, int) (*Model, error) { return &next, nil }
 	noError(t, s.loadNextModels(t.Context()))
 	if r := mustRecommend(t, s, Request{User: "user000001", Surface: "home"}); r.RankerStep != 8 || r.Step != 7 {
 		t.Errorf("ranked by step %d, found by step %d; want 8 and 7", r.RankerStep, r.Step)
@@ -214,7 +214,7 @@ func TestRankerReload(t *testing.T) {
 	damaged := next
 	damaged.Params = slices.Clone(next.Params)
 	damaged.Params[0].Data = []float32{float32(math.NaN())}
-	s.NextRanker = func(context.Context) (*Model, error) { return &damaged, nil }
+	s.NextRanker = func(context.Context, int) (*Model, error) { return &damaged, nil }
 	if err := s.loadNextModels(t.Context()); err == nil || !strings.Contains(err.Error(), "has the element NaN; want finite numbers") {
 		t.Errorf("damaged ranker: %v", err)
 	}
@@ -227,8 +227,8 @@ func TestRankerReload(t *testing.T) {
 // error, and not an empty answer.
 func TestRankerOverflow(t *testing.T) {
 	s := newTestServer(t, func(o *Options) {
-		o.Ranker, o.RankBy = newUntrainedRanker(t, o.Data), []float64{1, 0}
-		for _, p := range o.Ranker.Params {
+		o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, o.Data)}, []float64{1, 0}
+		for _, p := range o.Rankers[0].Params {
 			for i := range p.Data {
 				p.Data[i] = math.MaxFloat32
 			}

@@ -5,20 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
-// Edition is a data set with the models that read it. The fields are those of Options. It has a
-// Model and a Ranker if the first edition has them, and the labels of the first one.
+// Edition is a data set with the models that read it. The fields are those of Options. It has
+// the same kinds of models as the first edition, and the same labels.
 type Edition struct {
-	Data          *dataset.Dataset
-	AsOfMS        int64
-	Scoring       *scoring.Catalogue
-	Model, Ranker *Model
+	Data    *dataset.Dataset
+	AsOfMS  int64
+	Scoring *scoring.Catalogue
+	Model   *Model
+	Rankers []*Model
 	// Done is called once. Without an error, the server has switched to this edition, and no longer
 	// reads the one before. With an error, it goes on with that one, and does not read this one.
 	Done func(err error)
@@ -27,9 +30,14 @@ type Edition struct {
 // startEdition starts a pool with a catalogue of its own.
 func (s *server) startEdition(ctx context.Context, e *Edition) (*pool, error) {
 	c := newCatalogue(e.Data, e.AsOfMS)
-	c.scoring, c.retrieves, c.ranks = e.Scoring, e.Model != nil, e.Ranker != nil
+	c.scoring, c.retrieves, c.ranks = e.Scoring, e.Model != nil, hasRanker(e.Rankers)
 	if c.ranks {
 		if err := c.useRankerTables(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if c.logs = s.Served != nil; c.logs {
+		if err := c.readCatalogueValues(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -42,7 +50,11 @@ func (s *server) startEdition(ctx context.Context, e *Edition) (*pool, error) {
 	if s.BlockedItems != "" {
 		c.blocked.current = &s.blocked
 	}
-	return s.startPool(ctx, c, models{findStage: e.Model, rankStage: e.Ranker})
+	m := models{finder: e.Model, rankers: e.Rankers}
+	if len(m.rankers) == 0 {
+		m.rankers = []*Model{nil}
+	}
+	return s.startPool(ctx, c, m)
 }
 
 // watchModels switches to newer data and models until ctx ends. After a failure, the server keeps
@@ -70,8 +82,7 @@ func (s *server) watchModels(ctx context.Context) {
 	}
 }
 
-// loadNextEdition switches to other data. The old workers stop before requests are checked against
-// the new catalogue, so they get none with items or users that they do not know.
+// loadNextEdition switches to other data.
 func (s *server) loadNextEdition(ctx context.Context) error {
 	if s.NextEdition == nil {
 		return nil
@@ -86,48 +97,61 @@ func (s *server) loadNextEdition(ctx context.Context) error {
 		return err
 	}
 	old := s.switchPool(next)
+	s.reportSwitch(ctx, "switched to other data or another run", next)
+	clear(s.waiting)
 	err = old.close()
-	s.mu.Lock()
-	s.catalogue, s.waiting = next.catalogue, models{}
-	s.mu.Unlock()
 	old.readers.Wait()
 	s.reportForgotten(old.catalogue, next.catalogue)
 	e.Done(nil)
-	s.metrics.reloads.Inc()
-	s.Log.Info("switched to other data or another run", "data", next.meta.Name, "as_of", time.UnixMilli(e.AsOfMS).UTC())
 	return err
 }
 
-// loadNextModels switches to a newer model that finds items, and then to a newer ranker.
-func (s *server) loadNextModels(ctx context.Context) error {
-	return errors.Join(s.loadNextModel(ctx, findStage, s.NextModel), s.loadNextModel(ctx, rankStage, s.NextRanker))
+// reportSwitch logs every switch, also one back to the models of a moment ago.
+func (s *server) reportSwitch(ctx context.Context, message string, p *pool) {
+	s.metrics.reloads.Inc()
+	attributes := append([]any{"data", p.meta.Name, "as_of", time.UnixMilli(p.asOfMS).UTC()}, p.describeModels()...)
+	s.Log.InfoContext(daemonlog.KeepRepeats(ctx), message, attributes...)
+}
+
+// finderSlot stands for the model that finds items, where an arm would stand for its ranker.
+const finderSlot = -1
+
+// loadNextModels switches to a newer model that finds items, and then to newer rankers.
+func (s *server) loadNextModels(ctx context.Context) (err error) {
+	if s.NextModel != nil {
+		err = s.loadNextModel(ctx, finderSlot, s.NextModel)
+	}
+	for arm := 0; arm < len(s.Rankers) && s.NextRanker != nil; arm++ {
+		err = errors.Join(err, s.loadNextModel(ctx, arm, func(ctx context.Context) (*Model, error) { return s.NextRanker(ctx, arm) }))
+	}
+	return err
 }
 
 // loadNextModel switches to the model that find returns. If the device has too little memory, the
 // model waits for the next call, because another process may release memory.
-func (s *server) loadNextModel(ctx context.Context, stage int, find func(context.Context) (*Model, error)) error {
-	if find == nil {
-		return nil
-	}
+func (s *server) loadNextModel(ctx context.Context, slot int, find func(context.Context) (*Model, error)) error {
 	m, err := find(ctx)
 	if err != nil {
 		return err
 	}
-	m, s.waiting[stage] = cmp.Or(m, s.waiting[stage]), nil
+	m, s.waiting[slot] = cmp.Or(m, s.waiting[slot]), nil
 	if m == nil {
 		return nil
 	}
 	newer := s.pool.Load().models
-	newer[stage] = m
+	if newer.rankers = slices.Clone(newer.rankers); slot == finderSlot {
+		newer.finder = m
+	} else {
+		newer.rankers[slot] = m
+	}
 	next, err := s.startPool(ctx, s.pool.Load().catalogue, newer)
 	if err != nil {
 		if errors.As(err, new(*device.OutOfMemory)) {
-			s.waiting[stage] = m
+			s.waiting[slot] = m
 		}
 		return fmt.Errorf("model of step %d: %w", m.Step, err)
 	}
 	old := s.switchPool(next)
-	s.metrics.reloads.Inc()
-	s.Log.Info("switched to a newer model", "step", m.Step, "state", m.State)
+	s.reportSwitch(ctx, "switched to a newer model", next)
 	return old.close()
 }

@@ -91,7 +91,7 @@ func TestBlockedItemsWithRanker(t *testing.T) {
 		for _, candidates := range [][]string{nil, nameItems(0, 9)} {
 			ask := func(file string, blocked []string) Response {
 				s := newTestServer(t, func(o *Options) {
-					o.Ranker = newUntrainedRanker(t, o.Data)
+					o.Rankers = []*Model{newUntrainedRanker(t, o.Data)}
 					o.RankBy = []float64{1, 0}
 					o.BlockedItems = file
 					if candidates != nil {

@@ -2,15 +2,14 @@ package server
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/bitset"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
@@ -38,11 +37,14 @@ type Request struct {
 	Interests []string `json:"interests"`
 	// SkipActions leaves out the items on which the user has an action of one of these types.
 	SkipActions []string `json:"skip_actions,omitempty"`
-	// Features has the ranker's own features by name, as JSON: one value for all items, or a list
-	// with a value for each of Candidates. null is a missing value.
-	Features map[string]json.RawMessage `json:"features,omitempty"`
+	// Features has the ranker's own features by name: one value for all items, or a list with a
+	// value for each of Candidates.
+	Features map[string]served.Feature `json:"features,omitempty"`
 	// TimeMS is the time of the request for the ranker, in unix milliseconds. 0: see Clock.
 	TimeMS int64 `json:"time_ms,omitempty"`
+	// Request is the id under which the served log has the page. Empty: the server makes one.
+	Request string `json:"request,omitempty"`
+	Arm     string `json:"arm,omitempty"` // of the experiment; empty: the user's own
 }
 
 // Action is something that a user did with an item.
@@ -55,6 +57,8 @@ type Action struct {
 	Action   string  `json:"action"`
 	Surface  string  `json:"surface"`  // as action
 	Duration float32 `json:"duration"` // seconds
+	// Request is the id of the page on which the user has acted, for the served log.
+	Request string `json:"request,omitempty"`
 }
 
 // Response has the recommended items, best first.
@@ -85,6 +89,14 @@ type Response struct {
 	// RecentActionsMissing says that the store of recent actions has failed or was too slow, so
 	// that the answer is made without them.
 	RecentActionsMissing bool `json:"recent_actions_missing,omitempty"`
+	// IgnoredFeatures names the features of the request that the ranker does not read.
+	IgnoredFeatures []string `json:"ignored_features,omitempty"`
+	// Request is the id of the page, if the server has a served log or the request has an id.
+	Request    string `json:"request,omitempty"`
+	Experiment string `json:"experiment,omitempty"`
+	Arm        string `json:"arm,omitempty"`
+
+	page *served.Page // without its id; nil: nothing is logged
 }
 
 // Recommendation is one ranked item.
@@ -129,8 +141,6 @@ func badRequest(format string, args ...any) error {
 	return refuse(http.StatusBadRequest, format, args...)
 }
 
-var errQueueFull = refuse(http.StatusTooManyRequests, "the queue is full; try again later")
-
 // query is a checked request.
 type query struct {
 	user        int32            // number in the data set; -1: unknown
@@ -146,20 +156,38 @@ type query struct {
 	unknown     []string
 	lacksRecent bool // see Response.RecentActionsMissing
 
+	arm        int
+	isAssigned bool                  // chance has chosen the arm
+	sent       []served.NamedFeature // sorted by name
+	places     map[int32]int         // of each item among the request's candidates
+	ignored    []string              // see Response.IgnoredFeatures
+	found      []Recommendation      // the items of the answer so far
+
 	// The remaining fields are for the ranker.
+	ranker      *sorter          // of the arm; nil: it has none
 	timeMS      int64            // of the ranking
 	past        dataset.Sequence // history by its clock, with the items that only it knows
 	unretrieved []Recommendation // allowed items that only the ranker knows
 	strangers   strangers
-	table       *featureTable  // by which the features were read
-	features    []*sentFeature // by featureTable.all; nil for one that the request omits
-	places      map[int32]int  // of each item among the request's candidates
-	defaults    []string       // see Response.DefaultFeatures
+	features    []*encodedFeature // by featureTable.all; nil for one that the request omits
+	defaults    []string          // see Response.DefaultFeatures
 }
 
-// checkRequest checks a request and looks up its user and items. features is nil without a ranker.
-func (c *catalogue) checkRequest(r *Request, recalled recall, features *featureTable) (*query, error) {
-	q := &query{user: -1, table: features, count: cmp.Or(r.Count, len(r.Candidates), defaultCount)}
+// checkRequest checks a request, chooses its arm, and looks up its user and items.
+func (p *pool) checkRequest(r *Request, recalled recall) (*query, error) {
+	q, err := p.lookUpRequest(r, recalled)
+	if err == nil {
+		err = p.chooseArm(q, r)
+	}
+	if err == nil {
+		err = p.readFeatures(q, r)
+	}
+	return q, err
+}
+
+// lookUpRequest is the part of checkRequest that is the same for all arms.
+func (c *catalogue) lookUpRequest(r *Request, recalled recall) (*query, error) {
+	q := &query{user: -1, count: cmp.Or(r.Count, len(r.Candidates), defaultCount)}
 	q.explain, q.candidates = r.Explain, r.Candidates != nil
 	if err := c.checkLists(r); err != nil {
 		return nil, err
@@ -198,7 +226,7 @@ func (c *catalogue) checkRequest(r *Request, recalled recall, features *featureT
 	}
 	c.dropUnwantedStrangers(q, r.Blocked, skipped)
 	c.hideFromRetriever(q)
-	return q, c.readFeatures(q, r)
+	return q, nil
 }
 
 // skipActions hides the items on which the history has an action of some types, and returns
@@ -278,9 +306,10 @@ func (q *query) listCandidates() (list []Recommendation) {
 	return list
 }
 
-// findSurface finds the place where the items will be shown. Only a ranker needs the place.
+// findSurface finds the place where the items will be shown. Only a ranker needs the place. The
+// served log takes any, as long as the data set has none.
 func (c *catalogue) findSurface(q *query, surface string) (err error) {
-	if surface == "" && !c.ranks {
+	if surface == "" && !c.ranks || c.logs && c.surfaces == nil && len(surface) <= maxID {
 		return nil
 	}
 	if c.surfaces == nil {
@@ -301,144 +330,4 @@ func (c *catalogue) findItems(q *query, ids []string) []int32 {
 		}
 	}
 	return found
-}
-
-// readHistory gives a query the user's actions: those of the data set, the recent ones, and those
-// of the request.
-func (c *catalogue) readHistory(q *query, r *Request, recalled recall) error {
-	if err := c.checkTime(r.TimeMS); err != nil {
-		return err
-	}
-	var stored dataset.Sequence
-	if r.User != "" {
-		if c.isGone(r.User) {
-			recalled = recall{nowMS: recalled.nowMS} // it may be from before a switch
-		}
-		// While the store fails, any user may be one who has only recent actions.
-		if u, found := c.findUserNumber(r.User); found {
-			q.user = int32(u)
-			stored = c.readUser(u)
-		} else if r.Actions == nil && len(recalled.actions) == 0 && !recalled.isMissing {
-			return refuse(http.StatusNotFound, "user %q is not in the data set, and the request has no actions", r.User)
-		}
-	}
-	var sent []addedAction
-	for k, a := range r.Actions {
-		checked, isKnown, err := c.checkAction(&a)
-		if err != nil {
-			return fmt.Errorf("actions[%d]: %w", k, err)
-		}
-		if isKnown {
-			sent = append(sent, checked)
-		} else {
-			q.addUnknownAction(a.Item, checked.action)
-		}
-	}
-	added := dropRepeats(&stored, append(c.listRecalled(q, recalled.actions, sent), sent...))
-	q.lacksRecent = recalled.isMissing
-	q.history = c.appendActions(stored, added)
-	c.timeRanking(q, r, stored, added, recalled.nowMS)
-	return nil
-}
-
-// addedAction is a checked action that does not come from the data set.
-type addedAction struct {
-	event
-	duration  float32
-	arrivedMS int64 // of a recent action; 0 for one of the request
-}
-
-// dropRepeats removes the actions with a time that a history or an earlier action has already.
-func dropRepeats(h *dataset.Sequence, actions []addedAction) (kept []addedAction) {
-	seen := listEvents(h, actions)
-	for _, a := range actions {
-		if a.timeMS == 0 || !seen[a.event] {
-			seen[a.event] = true
-			kept = append(kept, a)
-		}
-	}
-	return kept
-}
-
-// appendActions returns a history with more actions, sorted by time. Actions of the same time keep
-// their order.
-func (c *catalogue) appendActions(h dataset.Sequence, actions []addedAction) dataset.Sequence {
-	now := c.timeOf(&h) // time of an action without a time
-	for _, a := range actions {
-		at := cmp.Or(a.timeMS, now)
-		now = max(now, at)
-		h.Item = append(h.Item, a.item)
-		h.TimeMS = append(h.TimeMS, at)
-		h.Action = append(h.Action, a.action)
-		if len(c.meta.Surfaces) > 0 {
-			h.Surface = append(h.Surface, a.surface)
-		}
-		if c.meta.Durations {
-			h.Duration = append(h.Duration, a.duration)
-		}
-	}
-	if !slices.IsSorted(h.TimeMS) {
-		return sortActions(h)
-	}
-	return h
-}
-
-// event identifies an action of a user. The duration is left out, since a client may send an action
-// before it has ended.
-type event struct {
-	timeMS                int64
-	item, action, surface int32
-}
-
-// listEvents returns the actions of a history that have the time of one of the sent actions.
-func listEvents(h *dataset.Sequence, sent []addedAction) map[event]bool {
-	events, times := map[event]bool{}, map[int64]bool{0: true}
-	for _, a := range sent {
-		if times[a.timeMS] {
-			continue
-		}
-		times[a.timeMS] = true
-		for i := h.Past(a.timeMS); i < len(h.TimeMS) && h.TimeMS[i] == a.timeMS; i++ {
-			e := event{timeMS: a.timeMS, item: h.Item[i], action: h.Action[i]}
-			if h.Surface != nil {
-				e.surface = h.Surface[i]
-			}
-			events[e] = true
-		}
-	}
-	return events
-}
-
-// checkAction checks an action, and looks up its item, its type and its surface. An unknown item is
-// no error.
-func (c *catalogue) checkAction(a *Action) (checked addedAction, isKnown bool, err error) {
-	checked.timeMS = a.TimeMS
-	checked.duration = a.Duration
-	checked.item, isKnown = c.findItem(a.Item)
-	checked.action, err = findWord("action", spelling.FindType(a.Action, c.meta.Types, c.meta.Positive), c.meta.Types)
-	if err == nil && len(c.meta.Surfaces) > 0 {
-		checked.surface, err = findWord("surface", spelling.FindName(a.Surface, c.meta.Surfaces), c.meta.Surfaces)
-	}
-	if err == nil {
-		err = c.checkTime(a.TimeMS)
-	}
-	if err == nil && (!(a.Duration >= 0) || math.IsInf(float64(a.Duration), 0)) { // also NaN
-		err = badRequest("duration is %g: want seconds", a.Duration)
-	}
-	return checked, isKnown, err
-}
-
-// findWord returns the number of a word in a vocabulary. An empty word is the only word of its
-// vocabulary.
-func findWord(field, word string, vocabulary []string) (int32, error) {
-	if word == "" && len(vocabulary) == 1 {
-		return 0, nil
-	}
-	if i := slices.Index(vocabulary, word); i >= 0 {
-		return int32(i), nil
-	}
-	if len(vocabulary) == 1 {
-		return 0, badRequest("%s is %q: want none, or %q, the only one of the data set", field, word, vocabulary[0])
-	}
-	return 0, badRequest("%s is %q: want one of %s", field, word, strings.Join(vocabulary, ", "))
 }

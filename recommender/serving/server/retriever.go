@@ -92,7 +92,7 @@ func (r *retriever) close() error {
 }
 
 // retrieveItems embeds the users of all tasks, and finds the best items of each.
-func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
+func (w *worker) retrieveItems(tasks []*task) error {
 	histories := make([]dataset.Sequence, len(tasks))
 	for k, t := range tasks {
 		histories[k] = t.query.history
@@ -102,22 +102,22 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 		return err
 	}
 	var queries []scoring.Query
-	var searched []int
+	var searched []*query
 	for k, t := range tasks {
 		q, user := t.query, users[k]
 		switch {
 		case q.allowed != nil:
-			found[k] = w.selectItems(q, w.listItems(q, user, q.allowed))
+			q.found = w.selectItems(q, w.listItems(q, user, q.allowed))
 		case len(q.history.Item) == 0: // the embedding of such a user is 0
 			popular := takeUnblocked(w.retriever.popularity.order, q.blocked, w.countFound(q)+len(q.hidden))
-			found[k] = w.selectItems(q, w.listItems(q, user, popular))
+			q.found = w.selectItems(q, w.listItems(q, user, popular))
 		default:
-			queries, searched = append(queries, w.makeQuery(q, user, w.retriever.lists)), append(searched, k)
+			queries, searched = append(queries, w.makeQuery(q, user, w.retriever.lists)), append(searched, q)
 		}
 	}
 	lists, err := w.search.Find(queries)
 	for j, list := range lists {
-		found[searched[j]] = w.selectItems(tasks[searched[j]].query, list)
+		searched[j].found = w.selectItems(searched[j], list)
 	}
 	return err
 }

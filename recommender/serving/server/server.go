@@ -12,15 +12,17 @@
 //
 // # The path of a request
 //
-// A handler checks a request and puts a task into the queue. If the queue is full, the client gets
-// status 429 at once. Each lane of the device has a goroutine that takes the waiting tasks, a few
-// at a time, and answers them together. A task that has waited beyond its deadline is dropped.
+// A handler checks a request and puts a task into the queue. If the queue is too long for the
+// deadline, the client gets status 429 at once. Each lane of the device has a goroutine that takes
+// the waiting tasks, a few at a time, and answers them together. The handler then hands the answer
+// to the served log, if there is one.
 //
 // # New models and data
 //
-// The queue belongs to the server, and the goroutines to a pool, which has one model and one data
-// set. For new ones, the server starts a second pool, and then stops the first one after its
-// current tasks. So no request is lost, and each answer comes from one model and one data set.
+// The queue and the goroutines belong to the server. A pool has the models for one data set, with a
+// worker for each lane. For new ones, the server starts a second pool, which the lanes use for all
+// further tasks, and closes the first one after its last task. So no request is lost or delayed,
+// and each answer comes from one pool.
 package server
 
 import (
@@ -37,8 +39,10 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/recommender/experiment"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -46,6 +50,7 @@ import (
 
 // Model is a trained model.
 type Model struct {
+	Name   string // of its checkpoint, for the log
 	Job    job.What
 	Params []checkpoints.Tensor // parameters of the state, in the model's order
 	State  ringleader.Digest
@@ -73,12 +78,16 @@ type Options struct {
 	// computes everything.
 	Host      device.Device
 	Placement model.Placement // the part of Host
-	// Model is the first model that finds items. nil: the requests name their candidates, which
-	// Ranker sorts.
+	// Model is the first model that finds items. nil: the requests name their candidates, which a
+	// ranker sorts.
 	Model *Model
-	// Ranker is the first ranking model, which sorts the items that Model finds. nil: there is
-	// none.
-	Ranker *Model
+	// Rankers has the first ranking model of each arm, which sorts the items that Model finds, or
+	// nil for an arm without one. It may be empty without an Experiment.
+	Rankers []*Model
+	// Experiment assigns users to arms. nil: there is one arm.
+	Experiment *experiment.Design
+	// Served gets the successful answers and the posted actions. nil: the server logs none.
+	Served *served.Writer
 	// RankBy has a weight for each label. The score of the ranker is the sum of the labels'
 	// probabilities with these weights.
 	RankBy []float64
@@ -105,8 +114,8 @@ type Options struct {
 	// NextModel returns a model that is newer than the last one, or nil if there is no newer model.
 	// The server calls NextModel after each ReloadEvery. nil: the server keeps the first model.
 	NextModel func(ctx context.Context) (*Model, error)
-	// NextRanker does the same for the ranker.
-	NextRanker func(ctx context.Context) (*Model, error)
+	// NextRanker does the same for the ranker of an arm.
+	NextRanker func(ctx context.Context, arm int) (*Model, error)
 	// NextEdition returns other data with their models, or nil if nothing has changed. The server
 	// asks for them before it asks for newer models. nil: the server keeps its data.
 	NextEdition func(ctx context.Context) (*Edition, error)
@@ -131,7 +140,6 @@ const MaxQueue = 1 << 20
 
 // Limits that have no option.
 const (
-	maxBody      = 1 << 20         // bytes of a request
 	maxReading   = 1024            // requests that are read or answered, beside the queue
 	drainLimit   = 5 * time.Second // of the shutdown, beyond the deadline of the last requests
 	headerLimit  = 5 * time.Second
@@ -146,13 +154,17 @@ const (
 type server struct {
 	*Options
 	stopping  context.Context // ends when the server stops
-	mu        sync.Mutex      // guards catalogue
+	mu        sync.Mutex      // makes a switch of catalogue and pool one step
 	catalogue *catalogue      // against which requests are checked
 	queue     chan *task      // nil for a Lister
 	metrics   *metrics
 	pool      atomic.Pointer[pool]
 	blocked   atomic.Pointer[blockedList]
-	waiting   models // newer models for which the device had too little memory
+	lanes     lanes
+	bodyBytes atomic.Int64 // of the requests that are being read or answered
+	// waiting has the newer models for which the device had too little memory, by their arm, or by
+	// finderSlot.
+	waiting map[int]*Model
 
 	blockedUsers atomic.Pointer[blockedList]
 	actions      *actionStore
@@ -207,7 +219,7 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 }
 
 func newServer(ctx context.Context, o *Options) (_ *server, err error) {
-	s := &server{Options: o, stopping: ctx, queue: make(chan *task, o.Queue), now: time.Now}
+	s := &server{Options: o, stopping: ctx, queue: make(chan *task, o.Queue), now: time.Now, waiting: map[int]*Model{}}
 	if s.actions, err = openActions(ctx, o); err != nil {
 		return nil, err
 	}
@@ -215,16 +227,16 @@ func newServer(ctx context.Context, o *Options) (_ *server, err error) {
 		return nil, errors.Join(err, s.actions.Close())
 	}
 	s.metrics = newMetrics(s)
+	s.startLanes()
 	return s, nil
 }
 
 // loadFirstEdition starts the pool of the options, and reads the blocked items and users.
 func (s *server) loadFirstEdition(ctx context.Context) error {
-	p, err := s.startEdition(ctx, &Edition{Data: s.Data, AsOfMS: s.AsOfMS, Scoring: s.Scoring, Model: s.Model, Ranker: s.Ranker})
+	p, err := s.startEdition(ctx, &Edition{Data: s.Data, AsOfMS: s.AsOfMS, Scoring: s.Scoring, Model: s.Model, Rankers: s.Rankers})
 	if err != nil {
 		return err
 	}
-	s.catalogue = p.catalogue
 	s.switchPool(p)
 	if s.BlockedItems != "" {
 		if err := s.readBlocked(); err != nil {
@@ -239,7 +251,10 @@ func (s *server) loadFirstEdition(ctx context.Context) error {
 	return nil
 }
 
-func (s *server) close() error { return errors.Join(s.pool.Load().close(), s.actions.Close()) }
+func (s *server) close() error {
+	s.stopLanes()
+	return errors.Join(s.pool.Load().close(), s.actions.Close())
+}
 
 // readCatalogue returns the present catalogue. Its data set stays open until readers.Done is
 // called.
@@ -248,4 +263,22 @@ func (s *server) readCatalogue() *catalogue {
 	defer s.mu.Unlock()
 	s.catalogue.readers.Add(1)
 	return s.catalogue
+}
+
+// usePool returns the present pool. It stays open, and so does its data set, until inUse.Done is
+// called.
+func (s *server) usePool() *pool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.pool.Load()
+	p.inUse.Add(1)
+	return p
+}
+
+// switchPool makes next the present pool, and returns the one before it, which may be nil.
+func (s *server) switchPool(next *pool) *pool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.catalogue = next.catalogue
+	return s.pool.Swap(next)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/recommender/model"
@@ -102,19 +103,11 @@ func mustRecommend(t *testing.T, s *server, r Request) (answer Response) {
 	return answer
 }
 
-// stopPool stops the workers of a server, so that requests stay in the queue.
-func stopPool(s *server) {
-	running := s.pool.Load()
-	close(running.stop)
-	running.running.Wait()
-	running.stop = make(chan struct{})
-}
-
 // TestOverload fills the queue of a server whose pool has stopped. The next request is refused at
 // once, and the waiting one is refused at its deadline.
 func TestOverload(t *testing.T) {
 	s := newTestServer(t, func(o *Options) { o.Queue, o.Deadline = 1, 50*time.Millisecond })
-	stopPool(s)
+	s.stopLanes()
 	const body = `{"user": "user000001"}`
 	if w := send(s, "POST", "/v1/recommend", body, nil); w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "no answer within the deadline of 50ms") {
 		t.Errorf("without a pool: status %d, %s", w.Code, w.Body)
@@ -168,8 +161,8 @@ func TestRefusedRequests(t *testing.T) {
 		{`{"user": 7}`, 400, "body: user: got number, want a string"},
 		{`{"user": "user000001", "count": 1e30}`, 400, "body: count: got number 1e30, want a whole number"},
 		{`{"actions": [{"item": "x", "duration": "long"}]}`, 400, "duration: got string, want a number"},
-		{`{"user": "user000001"} {}`, 400, "text after the JSON object"},
-		{`{"user": "user000001"}}`, 400, "text after the JSON object"},
+		{`{"user": "user000001"} {}`, 400, "invalid character '{' after top-level value, at byte 23"},
+		{`{"user": "user000001"}}`, 400, "invalid character '}' after top-level value, at byte 22"},
 		{`{}`, 400, "no user and no actions"},
 		{`{"user": "nobody"}`, 404, `user \"nobody\" is not in the data set`},
 		{`{"user": "user000001", "count": 1001}`, 400, "count is 1001: want 1 to 1000"},
@@ -179,7 +172,7 @@ func TestRefusedRequests(t *testing.T) {
 		{action(`"time_ms": 9223372036854775807`), 400, "up to tomorrow"},
 		{action(`"time_ms": -1`), 400, "time_ms is -1"},
 		{action(`"duration": -1`), 400, "duration is -1: want seconds"},
-		{`{"user": "` + strings.Repeat("x", maxBody) + `"}`, 413, "more than 1048576 bytes"},
+		{`{"user": "` + strings.Repeat("x", maxBody) + `"}`, 413, "more than 67108864 bytes"},
 	} {
 		w := send(s, "POST", "/v1/recommend", c.body, nil)
 		if w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
@@ -272,39 +265,38 @@ func TestReloadWaitsForMemory(t *testing.T) {
 	}
 }
 
-// TestNewerModelWaitsForOlderAnswers: while a worker of the old model has not delivered its answer,
-// the new model answers nothing, and a request that arrives meanwhile is not lost.
-func TestNewerModelWaitsForOlderAnswers(t *testing.T) {
+// TestSwitchStopsNoLane: while one lane has not delivered an answer of the old model, the other one
+// answers with the new model. The old one is closed only after that answer.
+func TestSwitchStopsNoLane(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		s := newTestServer(t, nil)
-		next := *s.Model
-		next.Step = 8
+		var log bytes.Buffer
+		s := newTestServer(t, func(o *Options) { o.Log = daemonlog.New(&log) })
+		first, next := s.Model, *s.Model
+		next.Step, next.Name = 8, "runs/next"
 		s.NextModel = func(context.Context) (*Model, error) { return &next, nil }
-		enqueue := func(done chan result) {
-			request := Request{User: "user000001"}
-			q, err := s.catalogue.checkRequest(&request, recall{}, s.pool.Load().findFeatureTable())
-			noError(t, err)
-			s.queue <- &task{ctx: t.Context(), request: &request, query: q, checked: s.catalogue, done: done}
-			synctest.Wait()
-		}
-		earlier := make(chan result) // holds its worker until the test receives the answer
-		enqueue(earlier)
+		request := Request{User: "user000001"}
+		q, err := s.pool.Load().checkRequest(&request, recall{})
+		noError(t, err)
+		earlier := make(chan result) // holds its lane until the test receives the answer
+		s.queue <- &task{ctx: t.Context(), request: &request, query: q, checked: s.pool.Load(), done: earlier}
+		synctest.Wait()
 		switched := make(chan error, 1)
 		go func() { switched <- s.loadNextModels(t.Context()) }()
 		synctest.Wait()
-		later := make(chan result, 1)
-		enqueue(later)
-		if len(later) > 0 {
-			t.Error("a later request was answered before the old model's last one")
+		if later := mustRecommend(t, s, request); later.Step != 8 || len(switched) > 0 {
+			t.Errorf("a later request has the step %d, want 8; the old model is closed: %t", later.Step, len(switched) > 0)
 		}
-		for i, done := range []chan result{earlier, later} {
-			answer := <-done
-			noError(t, answer.err)
-			if got := int(answer.response.Step); got != 7+i {
-				t.Errorf("request %d was answered by the model of step %d, want %d", i, got, 7+i)
-			}
+		if answer := <-earlier; answer.err != nil || answer.response.Step != 7 {
+			t.Errorf("the earlier request has %+v, want the step 7", answer)
 		}
 		noError(t, <-switched)
+		for _, m := range []*Model{first, &next} {
+			s.NextModel = func(context.Context) (*Model, error) { return m, nil }
+			noError(t, s.loadNextModels(t.Context()))
+		}
+		if strings.Count(log.String(), "switched") != 3 || strings.Count(log.String(), "model=runs/next") != 2 {
+			t.Errorf("after three switches, the log is\n%s", &log)
+		}
 	})
 }
 

@@ -3,15 +3,20 @@ package recent
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/tls"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -90,9 +95,7 @@ func OpenRedis(address, password string) (*Redis, error) {
 	silenceLibrary()
 	o.Password = cmp.Or(password, o.Password)
 	o.ContextTimeoutEnabled = true
-	// One retry replaces a connection that a restart has closed. Requests cannot wait for more.
-	o.MaxRetries = 1
-	o.MinRetryBackoff = -1
+	o.MaxRetries = -1 // see call
 	o.DialerRetries = 1
 	o.Protocol = 2
 	o.DisableIdentity = true
@@ -103,11 +106,51 @@ func OpenRedis(address, password string) (*Redis, error) {
 // Address returns the host and the port, without credentials.
 func (r *Redis) Address() string { return r.client.Options().Addr }
 
-// Ping tries the connection. isRefused says that Redis has answered, and rejects the credentials.
-func (r *Redis) Ping(ctx context.Context) (isRefused bool, err error) {
-	err = r.client.Ping(ctx).Err()
-	return redis.IsAuthError(err), err
+// Needs tells a user what Probe demands.
+const Needs = "want a primary that has this database and all keys, and a user with its password who may run EVAL, EVALSHA, DEL, PEXPIRE, " +
+	"ZADD, ZCARD, ZRANGE, ZRANGEBYSCORE, ZREM, ZREMRANGEBYSCORE and ZSCORE on the keys " + keyPrefix + "*"
+
+// probeUsers is the number of keys that Probe tries. If a cluster has its slots on several nodes,
+// one of them is almost certainly elsewhere.
+const probeUsers = 32
+
+// Probe runs every command that the store needs, for users who do not exist. isPermanent says that
+// waiting will not cure the error.
+func (r *Redis) Probe(ctx context.Context) (isPermanent bool, err error) {
+	users, now := make([]User, probeUsers), time.Now()
+	for i := range users {
+		rand.Read(users[i][:]) // it returns no errors
+	}
+	actions := make([]Action, MostActions+1) // so that the script drops one
+	for i := range actions {
+		actions[i].TimeMS = int64(i + 1)
+	}
+	if err = r.Forget(ctx, users); err == nil {
+		if err = r.Add(ctx, users[0], actions, now); err == nil {
+			_, err = r.Read(ctx, users[0], now)
+		}
+		err = cmp.Or(err, r.Forget(ctx, users[:1]))
+	}
+	_, isReply := errors.AsType[redis.Error](err)
+	isUntrusted := errors.As(err, new(*tls.CertificateVerificationError))
+	return isUntrusted || isReply && !isPassing.MatchString(err.Error()), err
 }
+
+// isPassing matches the replies of a Redis that is starting, full, busy or failing over.
+var isPassing = regexp.MustCompile(`\b(LOADING|BUSY|OOM|MISCONF|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS)\b|max number of clients`)
+
+// call runs a command, and repeats it if the server has closed its connection. The library notices
+// that in advance only without TLS, and after a quiet spell all idle connections may be closed.
+func (r *Redis) call(ctx context.Context, command func() error) error {
+	err := command()
+	isClosed := func(cause error) bool { return errors.Is(err, cause) }
+	for left := r.client.Options().PoolSize; left > 0 && ctx.Err() == nil && slices.ContainsFunc(closedErrors, isClosed); left-- {
+		err = command()
+	}
+	return err
+}
+
+var closedErrors = []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE}
 
 func formatKey(user User) string { return keyPrefix + hex.EncodeToString(user[:]) }
 
@@ -121,13 +164,17 @@ func (r *Redis) Add(ctx context.Context, user User, actions []Action, now time.T
 		}
 		args = append(args, member)
 	}
-	return addScript.Run(ctx, r.client, []string{formatKey(user)}, args...).Err()
+	return r.call(ctx, func() error { return addScript.Run(ctx, r.client, []string{formatKey(user)}, args...).Err() })
 }
 
 // Read implements Store.
 func (r *Redis) Read(ctx context.Context, user User, now time.Time) ([]Entry, error) {
 	alive := &redis.ZRangeBy{Min: "(" + strconv.FormatInt(now.Add(-Lifetime).UnixMicro(), 10), Max: "+inf", Count: MostActions}
-	members, err := r.client.ZRangeByScoreWithScores(ctx, formatKey(user), alive).Result()
+	var members []redis.Z
+	err := r.call(ctx, func() (err error) {
+		members, err = r.client.ZRangeByScoreWithScores(ctx, formatKey(user), alive).Result()
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -143,14 +190,19 @@ func (r *Redis) Read(ctx context.Context, user User, now time.Time) ([]Entry, er
 	return entries, nil
 }
 
-// Forget implements Store.
+// Forget implements Store. Each command has one key, since a Redis in cluster mode refuses keys of
+// different slots.
 func (r *Redis) Forget(ctx context.Context, users []User) error {
 	for some := range slices.Chunk(users, keysAtATime) {
-		var keys []string
-		for _, user := range some {
-			keys = append(keys, formatKey(user))
-		}
-		if err := r.client.Del(ctx, keys...).Err(); err != nil {
+		err := r.call(ctx, func() error {
+			commands := r.client.Pipeline()
+			for _, user := range some {
+				commands.Del(ctx, formatKey(user))
+			}
+			_, err := commands.Exec(ctx)
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}

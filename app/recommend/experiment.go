@@ -1,0 +1,151 @@
+package recommend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
+	"github.com/ringleader-dev/ringleader/recommender/experiment"
+)
+
+// noRanker is the run of an arm without a ranker.
+const noRanker = "none"
+
+// readArms checks the flags of an experiment, and sets o.design and o.rankers.
+func (o *ServeOptions) readArms() (err error) {
+	switch {
+	case o.Experiment == "" && len(o.Arms)+len(o.ArmShares) > 0:
+		return errors.New("--arm, --arm-share: want them with --experiment NAME, from which each user's arm is drawn")
+	case o.Experiment == "":
+		o.rankers = []string{o.Ranker}
+		return nil
+	case o.Ranker != "":
+		return fmt.Errorf("--ranker %s: want none with --experiment; give each ranker as --arm NAME=RUN", o.Ranker)
+	}
+	var names []string
+	o.rankers = nil
+	for _, arm := range o.Arms {
+		name, run, _ := strings.Cut(arm, "=")
+		if run == "" {
+			return fmt.Errorf("--arm %s: want NAME=RUN, or NAME=%s for an arm without a ranker", arm, noRanker)
+		} else if run == noRanker {
+			run = ""
+		}
+		names, o.rankers = append(names, name), append(o.rankers, run)
+	}
+	if o.design, err = experiment.NewDesign(o.Experiment, names, o.ArmShares); err != nil {
+		return fmt.Errorf("--experiment, --arm, --arm-share: %w", err)
+	}
+	return nil
+}
+
+// hasRanker tells whether any arm has a ranker. It needs readArms.
+func (o *ServeOptions) hasRanker() bool { return strings.Join(o.rankers, "") != "" }
+
+// nameRankerFlag returns the beginning of the flag that names an arm's ranker.
+func (o *ServeOptions) nameRankerFlag(arm int) string {
+	if o.design == nil {
+		return "--ranker "
+	}
+	return "--arm " + o.design.Arms[arm].Name + "="
+}
+
+// OpenServed opens a served log for reading. The caller closes its store.
+func OpenServed(ctx context.Context, stores open.Stores, url string) (l *importer.ServedLog, err error) {
+	l = &importer.ServedLog{}
+	if open.IsLocal(url) {
+		if l.Dir, err = open.LocalPath(url); err != nil {
+			return nil, err
+		}
+	}
+	l.Store, err = stores.OpenStore(ctx, url)
+	return l, err
+}
+
+// useServed opens a served log for the time of a call, which gets nil if the URL is empty.
+func useServed(ctx context.Context, stores open.Stores, url string, data *dataset.Dataset, log *slog.Logger, use func(*served.Writer) error) error {
+	if url == "" {
+		return use(nil)
+	}
+	place, err := OpenServed(ctx, stores, url)
+	if err != nil {
+		return fmt.Errorf("--served %s: %w", url, err)
+	}
+	defer place.Store.Close()
+	if place.Dir != "" {
+		err = makeServedFolders(place.Dir, data)
+	}
+	var w *served.Writer
+	if err == nil {
+		w, err = served.NewWriter(ctx, place.Store, log)
+	}
+	if err != nil {
+		return exitcode.With(exitcode.Input, fmt.Errorf("--served %s: %w; want a place to which the server may write", url, err))
+	}
+	return errors.Join(use(w), open.WithStoreCode(w.Close()))
+}
+
+// makeServedFolders lets nobody into a new log who cannot read the data set.
+func makeServedFolders(dir string, data *dataset.Dataset) error {
+	for _, name := range []string{served.PagesDir, served.ActionsDir} {
+		if err := os.MkdirAll(filepath.Join(dir, name), 0o700); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ExperimentOptions are the flags of ringleader experiment.
+type ExperimentOptions struct {
+	Served, Windows, Experiment string
+	From, Until                 string // times, or dates; Until includes its date
+	Waivers                     objection.Waivers
+}
+
+// ReportExperiment compares the arms of an experiment.
+func ReportExperiment(ctx context.Context, stores open.Stores, o ExperimentOptions) (*experiment.Report, error) {
+	options, err := o.parseFlags()
+	if err != nil {
+		return nil, exitcode.With(exitcode.Usage, err)
+	}
+	if options.Log, err = OpenServed(ctx, stores, o.Served); err != nil {
+		return nil, err
+	}
+	defer options.Log.Store.Close()
+	counts, err := importer.CountExperiment(ctx, options)
+	if err != nil {
+		return nil, open.WithStoreCode(err)
+	}
+	return experiment.NewReport(counts, options.Windows, o.Waivers)
+}
+
+func (o *ExperimentOptions) parseFlags() (options importer.ExperimentOptions, err error) {
+	options.Experiment, options.IsUsable = o.Experiment, experiment.CanCompare
+	if options.Windows, err = served.ParseWindows(o.Windows); err != nil {
+		return options, fmt.Errorf("--windows %w", err)
+	}
+	if o.From != "" {
+		if options.FromMS, err = importer.ParseTime(o.From); err != nil {
+			return options, fmt.Errorf("--from %w", err)
+		}
+	}
+	if day, err := time.Parse(time.DateOnly, o.Until); err == nil {
+		options.EndMS = day.AddDate(0, 0, 1).UnixMilli()
+	} else if o.Until != "" {
+		if options.EndMS, err = importer.ParseTime(o.Until); err != nil {
+			return options, fmt.Errorf("--until %w", err)
+		}
+	}
+	return options, nil
+}

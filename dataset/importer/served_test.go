@@ -1,0 +1,383 @@
+//go:build !lean
+
+package importer_test
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints/file"
+	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+)
+
+const (
+	dayMS          = daySeconds * 1000
+	firstServedDay = 10
+	servedDays     = 5
+)
+
+var servedWindows = []served.Window{{Label: "view", MS: 30 * 60 * 1000}, {Label: "buy", MS: 2 * dayMS}}
+
+func startOfShopDay(day int) int64 { return (firstDay + int64(day)*daySeconds) * 1000 }
+
+func dateOfShopDay(day int) string {
+	return time.UnixMilli(startOfShopDay(day)).UTC().Format(time.DateOnly)
+}
+
+// traffic is what the servers and the clients of a shop have logged.
+type traffic struct {
+	pages       []*served.Page // in the order of the answers
+	posted, own []served.Action
+}
+
+// drawTraffic has few users and items, so that an action could belong to several pages.
+func drawTraffic(seed uint64) (tr traffic) {
+	random := rand.New(rand.NewPCG(seed, 7))
+	for k := range 400 {
+		user := random.IntN(12)
+		p := &served.Page{
+			Request: fmt.Sprint("r", k), User: fmt.Sprint("c", user), Surface: "home", Experiment: "e", Shares: "a=50,b=50", Arm: []string{"a", "b"}[user%2],
+			TimeMS: startOfShopDay(firstServedDay) + int64(k)*servedDays*dayMS/400 + 1000*random.Int64N(600),
+		}
+		price := served.Feature{IsList: true}
+		for _, item := range random.Perm(8)[:3] {
+			p.Items, p.Scores = append(p.Items, fmt.Sprint("s", item)), append(p.Scores, 0)
+			price.Append([]float64{math.NaN(), random.Float64(), 1e20}[random.IntN(3)], "")
+		}
+		var device served.Feature
+		device.Append([]float64{3, .5, math.NaN(), math.NaN()}[k%4], []string{"", "", "ios", ""}[k%4])
+		p.Features = []served.NamedFeature{{Name: "device", Feature: device}, {Name: "price", Feature: price}}
+		switch tr.pages = append(tr.pages, p); random.IntN(12) {
+		case 0:
+			again := *p
+			again.TimeMS += 1000
+			tr.pages = append(tr.pages, &again)
+		case 1:
+			p.User, p.Shares = "", ""
+			continue
+		case 2:
+			p.Shares = ""
+		}
+		for range random.IntN(3) {
+			w := servedWindows[random.IntN(2)]
+			a := served.Action{User: p.User, Item: p.Items[random.IntN(3)], Type: w.Label, TimeMS: p.TimeMS + 1000*(random.Int64N(w.MS*3/2000)-30)}
+			a.Request = []string{p.Request, p.Request, "", "unknown"}[random.IntN(4)]
+			if random.IntN(3) > 0 {
+				tr.posted = append(tr.posted, a)
+			}
+			if a.Request, a.TimeMS = "", a.TimeMS+2000; random.IntN(3) > 0 {
+				tr.own = append(tr.own, a)
+			}
+		}
+	}
+	return tr
+}
+
+// writeLog lets two servers log the rows of some time.
+func (tr traffic) writeLog(t *testing.T, dir string, fromMS, endMS int64) *importer.ServedLog {
+	t.Helper()
+	store, err := file.Open(dir)
+	mustWork(t, err)
+	t.Cleanup(store.Close)
+	var servers [2]*served.Writer
+	for i := range servers {
+		servers[i], err = served.NewWriter(t.Context(), store, slog.New(slog.DiscardHandler))
+		mustWork(t, err)
+	}
+	for _, p := range tr.pages {
+		if p := *p; p.TimeMS >= fromMS && p.TimeMS < endMS {
+			servers[len(p.Request)%2].AddPage(&p)
+		}
+	}
+	for i, a := range tr.posted {
+		if a.TimeMS >= fromMS && a.TimeMS < endMS {
+			servers[i%2].AddAction(a)
+		}
+	}
+	mustWork(t, errors.Join(servers[0].Close(), servers[1].Close()))
+	return &importer.ServedLog{Store: store, Dir: dir}
+}
+
+func mustWork(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (tr traffic) formatOwn(fromMS, endMS int64) string {
+	text := shopHeader
+	for _, a := range tr.own {
+		if a.TimeMS >= fromMS && a.TimeMS < endMS {
+			text += fmt.Sprintf("%s,%d,%s,%s,0,home,title\n", a.User, a.TimeMS/1000, a.Item, a.Type)
+		}
+	}
+	return text
+}
+
+// judgeLabels applies the manual's rules to every pair of a page and an action. A label is 1, 0, or
+// ? while its window is open.
+func (tr traffic) judgeLabels(endMS int64) map[*served.Page][]string {
+	labels, isSeen := map[*served.Page][]string{}, map[string]bool{}
+	for _, p := range tr.pages {
+		if p.User != "" && p.TimeMS < endMS && !isSeen[p.Request] {
+			isSeen[p.Request], labels[p] = true, make([]string, len(p.Items))
+		}
+	}
+	for _, w := range servedWindows {
+		isNear := func(a, b int64) bool { return max(a-b, b-a) < w.MS }
+		actions := slices.DeleteFunc(slices.Clone(tr.own), func(own served.Action) bool {
+			return slices.ContainsFunc(tr.posted, func(a served.Action) bool {
+				return a.TimeMS < endMS && a.User == own.User && a.Item == own.Item && a.Type == own.Type && isNear(a.TimeMS, own.TimeMS)
+			})
+		})
+		has := map[string]bool{}
+		for _, a := range slices.Concat(actions, tr.posted) {
+			var named, last *served.Page
+			for p := range labels {
+				if a.Type != w.Label || a.TimeMS >= endMS || p.User != a.User || !slices.Contains(p.Items, a.Item) || !isNear(a.TimeMS, p.TimeMS) {
+					continue
+				}
+				if p.Request == a.Request {
+					named = p
+				} else if p.TimeMS <= a.TimeMS && (last == nil || p.TimeMS > last.TimeMS) {
+					last = p
+				}
+			}
+			if p := cmp.Or(named, last); p != nil {
+				has[p.Request+a.Item] = true
+			}
+		}
+		for p, ofPage := range labels {
+			for i, item := range p.Items {
+				if p.TimeMS+w.MS > endMS {
+					ofPage[i] += "?"
+				} else {
+					ofPage[i] += map[bool]string{false: "0", true: "1"}[has[p.Request+item]]
+				}
+			}
+		}
+	}
+	return labels
+}
+
+// judgeRows returns what listImpressions must find.
+func (tr traffic) judgeRows(endMS int64) (rows []string) {
+	for p, labels := range tr.judgeLabels(endMS) {
+		number, device := p.Features[0].Value(0)
+		if !math.IsNaN(number) {
+			device = fmt.Sprint(number)
+		}
+		for i, item := range p.Items {
+			rows = append(rows, fmt.Sprintln(p.User, p.TimeMS, item, labels[i], float32(p.Features[1].Numbers[i]), i+1, device))
+		}
+	}
+	slices.Sort(rows)
+	return rows
+}
+
+func listImpressions(t *testing.T, s shop) (rows []string) {
+	t.Helper()
+	log, err := impressions.Open(t.Context(), s.Dataset)
+	mustWork(t, err)
+	defer func() { mustWork(t, log.Close()) }()
+	for _, users := range log.SampleUsers(math.MaxInt, true) {
+		g, err := log.LoadRequests(t.Context(), users, log.Ranking().StartMS, log.Ranking().UntilMS)
+		mustWork(t, err)
+		for _, r := range g.Requests {
+			for i, item := range r.AppendItems(nil) {
+				var labels string
+				for l := range servedWindows {
+					label := fmt.Sprint(r.Labels()[i] >> l & 1)
+					if impressions.IsUnknown(r.Labels()[i], l) {
+						label = strings.ReplaceAll(label, "0", "?")
+					}
+					labels += label
+				}
+				id, _, _ := log.Data().Item(int(item))
+				rows = append(rows, fmt.Sprintln(log.Data().User(int(r.User)).ID, r.TimeMS(), id, labels, r.Number(i, 0), r.Number(i, 1), r.Category(i, 0)))
+			}
+		}
+	}
+	slices.Sort(rows)
+	return rows
+}
+
+func expectImpressions(t *testing.T, name string, s shop, want []string) {
+	t.Helper()
+	got := listImpressions(t, s)
+	for i := range min(len(got), len(want)) {
+		if got[i] != want[i] {
+			t.Fatalf("%s: row %d is %q, want %q", name, i, got[i], want[i])
+		}
+	}
+	if len(got) != len(want) || len(got) == 0 {
+		t.Fatalf("%s: %d rows, want %d", name, len(got), len(want))
+	}
+}
+
+func importBeforeServing(t *testing.T) shop {
+	o := shopOptions(t, shopRows(0, firstServedDay-1))
+	o.Cut = importer.CutAtEnd
+	return importShop(t, o)
+}
+
+func servedOptions(log *importer.ServedLog, lastDay int) importer.AddOptions {
+	o := importer.AddOptions{Served: log, Windows: servedWindows, Until: dateOfShopDay(lastDay)}
+	o.Numbers, o.Categories = []string{"Price"}, []string{"device"}
+	return o
+}
+
+// TestServedNights adds a log night by night, with a file that comes two nights late, and then all
+// at once to a data set that already has the actions.
+func TestServedNights(t *testing.T) {
+	slowtest.Mark(t)
+	tr, dir, first := drawTraffic(1), filepath.Join(t.TempDir(), "day=1[x]"), importBeforeServing(t)
+	isLate := func(p *served.Page) bool { return p.Request == "r7" }
+	prompt, late := tr, traffic{pages: slices.DeleteFunc(slices.Clone(tr.pages), func(p *served.Page) bool { return !isLate(p) })}
+	prompt.pages = slices.DeleteFunc(slices.Clone(tr.pages), isLate)
+	nightly, lastDay := first, firstServedDay+servedDays-1
+	var log *importer.ServedLog
+	for day := firstServedDay; day <= lastDay; day++ {
+		fromMS, endMS := startOfShopDay(day), startOfShopDay(day+1)
+		log = prompt.writeLog(t, dir, fromMS, endMS)
+		o, logged := servedOptions(log, day), prompt
+		if day > firstServedDay {
+			o = importer.AddOptions{Served: log, Until: o.Until}
+		}
+		if day == lastDay {
+			logged = tr
+			late.writeLog(t, dir, 0, endMS)
+		}
+		nightly = nightly.mustAdd(t, tr.formatOwn(fromMS, endMS), o)
+		expectImpressions(t, dateOfShopDay(day), nightly, logged.judgeRows(endMS))
+	}
+	endMS := startOfShopDay(lastDay + 1)
+	if again := nightly.mustAdd(t, "", servedOptions(log, lastDay)); again.Meta().Digest != nightly.Meta().Digest {
+		t.Errorf("a repeated night changes the digest")
+	}
+	withActions := first.mustAdd(t, tr.formatOwn(0, endMS), importer.AddOptions{})
+	atOnce := withActions.mustAdd(t, "", servedOptions(&importer.ServedLog{Store: log.Store}, lastDay))
+	want := tr.judgeRows(endMS)
+	expectImpressions(t, "at once, from copies", atOnce, want)
+
+	counts, meta := map[string]float64{}, atOnce.Meta()
+	for p, labels := range tr.judgeLabels(endMS) {
+		for i := 0; i < len(labels) && !meta.HoldsOut(p.User); i++ {
+			counts[labels[i][1:]]++
+		}
+	}
+	if got := atOnce.Meta().Ranking.LabelRates[1]; counts["?"] == 0 || got != counts["1"]/(counts["0"]+counts["1"]) {
+		t.Errorf("the rate of buy is %g; want that of the known labels among %v", got, counts)
+	}
+
+	o := servedOptions(log, lastDay)
+	o.EraseUsers = put(t, "erased.txt", "c3\n")
+	expectImpressions(t, "with an erasure", withActions.mustAdd(t, "", o), slices.DeleteFunc(want, func(row string) bool { return strings.HasPrefix(row, "c3 ") }))
+}
+
+func TestServedRefusals(t *testing.T) {
+	slowtest.Mark(t)
+	first, lastDay := importBeforeServing(t), firstServedDay+1
+	log := drawTraffic(2).writeLog(t, t.TempDir(), 0, startOfShopDay(lastDay+1))
+	withPages := first.mustAdd(t, "", servedOptions(log, lastDay))
+	for want, change := range map[string]func(*importer.AddOptions, *shop){
+		"want the option until":           func(o *importer.AddOptions, _ *shop) { o.Until = "" },
+		"windows: want the labels":        func(o *importer.AddOptions, _ *shop) { o.Windows = nil },
+		`"click" is no action type`:       func(o *importer.AddOptions, _ *shop) { o.Windows = []served.Window{{Label: "click", MS: 1000}} },
+		"no request has sent this":        func(o *importer.AddOptions, _ *shop) { o.Numbers = []string{"cost"} },
+		`a text in device, such as "ios"`: func(o *importer.AddOptions, _ *shop) { o.Numbers, o.Categories = []string{"device"}, nil },
+		"has no pages":                    func(o *importer.AddOptions, _ *shop) { o.Served = traffic{}.writeLog(t, t.TempDir(), 0, 0) },
+		"want a window for each of these": func(o *importer.AddOptions, s *shop) { o.Windows, *s = servedWindows[:1], withPages },
+	} {
+		o, s := servedOptions(log, lastDay), first
+		change(&o, &s)
+		if _, err := s.add(t, "", o); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v; want %q", err, want)
+		}
+	}
+	files, err := filepath.Glob(filepath.Join(log.Dir, served.PagesDir, "*", "*"))
+	mustWork(t, errors.Join(err, os.Truncate(files[0], 20)))
+	if _, err := first.add(t, "", servedOptions(log, lastDay)); err == nil || !strings.Contains(err.Error(), filepath.Base(files[0])) {
+		t.Errorf("a damaged file: %v; want its name", err)
+	}
+}
+
+func countExperiment(t *testing.T, tr traffic, endMS int64) *served.ExperimentCounts {
+	t.Helper()
+	counts, err := importer.CountExperiment(t.Context(), importer.ExperimentOptions{
+		Log: tr.writeLog(t, t.TempDir(), 0, math.MaxInt64), Windows: servedWindows, EndMS: endMS,
+		IsUsable: func(p served.Period) bool { return p.Shares != "a=0,b=100" },
+	})
+	mustWork(t, err)
+	return counts
+}
+
+func TestCountExperiment(t *testing.T) {
+	slowtest.Mark(t)
+	tr, endMS := drawTraffic(3), startOfShopDay(firstServedDay+servedDays)
+	tr.own = nil
+	// The shares rise, with a time in which the servers differ, and in the end b gets all users.
+	for _, p := range tr.pages {
+		if k, _ := strconv.Atoi(p.Request[1:]); p.Shares != "" && (k < 50 || k < 60 && k%2 == 0) {
+			p.Shares = "a=90,b=10"
+		} else if p.Shares != "" && (k > 320 || k > 310 && k%2 == 0) {
+			p.Shares = "a=0,b=100"
+		}
+	}
+	got := countExperiment(t, tr, endMS)
+	labelled, fromMS, untilMS := tr.judgeLabels(endMS), int64(0), endMS
+	for p := range labelled {
+		switch p.Shares {
+		case "a=90,b=10":
+			fromMS = max(fromMS, p.TimeMS)
+		case "a=0,b=100":
+			untilMS = min(untilMS, p.TimeMS)
+		}
+	}
+	type counts struct{ x, y [2]float64 }
+	users := map[[2]string]*counts{}
+	for p, labels := range labelled {
+		if p.Shares != "a=50,b=50" || p.TimeMS < fromMS || p.TimeMS > untilMS {
+			continue
+		}
+		u := cmp.Or(users[[2]string{p.Arm, p.User}], &counts{})
+		users[[2]string{p.Arm, p.User}] = u
+		for _, ofItem := range labels {
+			for l, label := range ofItem {
+				u.x[l] += map[rune]float64{'1': 1}[label]
+				u.y[l] += map[rune]float64{'0': 1, '1': 1}[label]
+			}
+		}
+	}
+	want := map[string]*served.ArmCounts{"a": {Labels: make([]served.LabelSums, 2)}, "b": {Labels: make([]served.LabelSums, 2)}}
+	for key, u := range users {
+		want[key[0]].Users++
+		for l, x := range u.x {
+			s, y := want[key[0]].Labels[l], u.y[l]
+			want[key[0]].Labels[l] = served.LabelSums{Users: s.Users + int64(min(y, 1)), X: s.X + x, Y: s.Y + y, XX: s.XX + x*x, YY: s.YY + y*y, XY: s.XY + x*y}
+		}
+	}
+	if !reflect.DeepEqual(got.Arms, want) || want["a"].Labels[1].X == 0 {
+		t.Errorf("the arms %q have %+v and %+v; want %+v and %+v", slices.Collect(maps.Keys(got.Arms)), got.Arms["a"], got.Arms["b"], want["a"], want["b"])
+	}
+	if got.Shares != "a=50,b=50" || len(got.OtherPeriods) != 2 || got.RepeatedPages == 0 || got.UnassignedPages == 0 || got.InterruptedPages == 0 {
+		t.Errorf("%+v", got)
+	}
+}

@@ -1,0 +1,169 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/internal/scratch"
+)
+
+// ExperimentOptions are the options of CountExperiment.
+type ExperimentOptions struct {
+	Log        *ServedLog
+	Windows    []served.Window
+	Experiment string // empty: the newest one
+	// Only the rows from FromMS to before EndMS count. An EndMS of 0 is the time of the newest row.
+	FromMS, EndMS int64
+	// IsUsable tells whether the shares of a period allow a comparison.
+	IsUsable func(served.Period) bool
+}
+
+// CountExperiment counts the users and the labels of each arm, in the newest usable period.
+func CountExperiment(ctx context.Context, o ExperimentOptions) (_ *served.ExperimentCounts, err error) {
+	files, err := o.Log.listFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	work, err := scratch.CreateTemp("ringleader-experiment-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, work.Remove()) }()
+	db, err := openDatabase(ctx, work.Path, &Options{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, db.close()) }()
+	// An action at the beginning may belong to an earlier page.
+	err = db.loadServed(ctx, o.Log, files, o.FromMS-max(findLongest(o.Windows), dayMS), cmp.Or(o.EndMS, math.MaxInt64))
+	if errors.Is(err, errNoRows) {
+		return nil, fmt.Errorf("%s has no page in this time: want other values of from and until", o.Log.Store.URL())
+	} else if err != nil {
+		return nil, err
+	}
+	c := &experimentCounter{db: db, o: o}
+	for _, step := range []func(context.Context) error{c.chooseExperiment, c.choosePeriod, c.findEnd, c.countLeftOut, c.countArms} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return &c.ExperimentCounts, nil
+}
+
+// experimentCounter is one call of CountExperiment.
+type experimentCounter struct {
+	served.ExperimentCounts
+	db *database
+	o  ExperimentOptions
+	// The period's first and last answer, by the servers' clocks. Clients can send any time.
+	firstUS, lastUS int64
+}
+
+func (c *experimentCounter) chooseExperiment(ctx context.Context) error {
+	names, err := c.db.queryTexts(ctx, fmt.Sprintf(
+		"SELECT experiment FROM answers WHERE shares IS NOT NULL AND t >= %d GROUP BY ALL ORDER BY max(received_us) DESC, experiment", c.o.FromMS))
+	switch {
+	case err != nil:
+		return err
+	case len(names) == 0:
+		return fmt.Errorf("%s has no page of an experiment in this time: want the log of `ringleader serve --experiment`, whose requests have a user and name no arm", c.o.Log.Store.URL())
+	case c.o.Experiment != "" && !slices.Contains(names, c.o.Experiment):
+		return fmt.Errorf("experiment %q: want one of %.500q", c.o.Experiment, names)
+	}
+	c.Experiment = cmp.Or(c.o.Experiment, names[0])
+	return nil
+}
+
+// assignedSQL is true for the answers a whose arm the experiment has drawn.
+func (c *experimentCounter) assignedSQL() string {
+	return fmt.Sprintf("a.experiment = %s AND a.shares IS NOT NULL AND NOT a.is_repeat AND a.t >= %d", quoteText(c.Experiment), c.o.FromMS)
+}
+
+// choosePeriod takes the newest usable shares, and their longest stretch of answers without one of
+// other shares. While servers are restarted one by one, there are many short stretches.
+func (c *experimentCounter) choosePeriod(ctx context.Context) error {
+	var row served.Period
+	var pages, allPages, stretches, firstUS, lastUS int64
+	query := `SELECT shares, min(t), max(t), count(*), CAST(sum(count(*)) OVER same AS BIGINT), count(*) OVER same, min(received_us), max(received_us)
+		FROM (SELECT *, row_number() OVER (ORDER BY received_us, filename) - row_number() OVER (PARTITION BY shares ORDER BY received_us, filename) AS stretch
+			FROM answers a WHERE ` + c.assignedSQL() + `)
+		GROUP BY shares, stretch WINDOW same AS (PARTITION BY shares)
+		QUALIFY row_number() OVER (PARTITION BY shares ORDER BY count(*) DESC, max(received_us) DESC) = 1
+		ORDER BY max(max(received_us)) OVER same DESC`
+	err := c.db.queryRows(ctx, query, []any{&row.Shares, &row.FromMS, &row.LastMS, &pages, &allPages, &stretches, &firstUS, &lastUS}, func() error {
+		if c.Shares != "" || !c.o.IsUsable(row) {
+			c.OtherPeriods = append(c.OtherPeriods, row)
+			return nil
+		}
+		c.Period, c.firstUS, c.lastUS = row, firstUS, lastUS
+		c.Pages, c.InterruptedPages, c.Stretches = pages, allPages-pages, stretches
+		return nil
+	})
+	if err == nil && c.Shares == "" {
+		return fmt.Errorf("experiment %s has had only shares such as %s: want a time in which the control and another arm have users", c.Experiment, row.Shares)
+	}
+	return err
+}
+
+// findEnd lets no client's clock close a window before its time.
+func (c *experimentCounter) findEnd(ctx context.Context) error {
+	if c.EndMS = c.o.EndMS; c.EndMS == 0 {
+		query := "SELECT max(least(t, received_us // 1000)) + 1 FROM (SELECT t, received_us FROM answers UNION ALL SELECT t, received_us FROM acted)"
+		if err := c.db.queryRow(ctx, query, &c.EndMS); err != nil {
+			return err
+		}
+	}
+	if !slices.ContainsFunc(c.o.Windows, func(w served.Window) bool { return c.FromMS+w.MS <= c.EndMS }) {
+		return fmt.Errorf("no window has closed between the first page at %s and the end at %s: want shorter windows, or a later time as until if all actions have been posted",
+			formatTime(c.FromMS), formatTime(c.EndMS))
+	}
+	return nil
+}
+
+func (c *experimentCounter) periodSQL() string {
+	return fmt.Sprintf("received_us BETWEEN %d AND %d", c.firstUS, c.lastUS)
+}
+
+// countLeftOut does not count the rows that were lost before the period's first page.
+func (c *experimentCounter) countLeftOut(ctx context.Context) error {
+	query := fmt.Sprintf(`SELECT count(*) FILTER (shares IS NULL AND NOT is_repeat), count(*) FILTER (is_repeat),
+		CAST(coalesce(sum(lost_rows) FILTER (received_us > %[1]d), 0) AS BIGINT),
+		(SELECT count(*) FROM page_rows WHERE %[2]s) + (SELECT count(*) FROM acted WHERE %[2]s) FROM answers WHERE %[2]s`, c.firstUS, c.periodSQL())
+	return c.db.queryRow(ctx, query, &c.UnassignedPages, &c.RepeatedPages, &c.LostRows, &c.Rows)
+}
+
+func (c *experimentCounter) countArms(ctx context.Context) error {
+	known, err := c.db.queryTexts(ctx, "SELECT DISTINCT kind FROM acted ORDER BY kind")
+	if err != nil {
+		return err
+	}
+	var types [][]string
+	var ofUser, ofArm string
+	var arm string
+	row := served.ArmCounts{Labels: make([]served.LabelSums, len(c.o.Windows))}
+	to := []any{&arm, &row.Users}
+	for l, w := range c.o.Windows {
+		found, _ := findTypes(w, len(c.o.Windows), known) // nobody may have bought anything yet
+		types = append(types, found)
+		ofUser += fmt.Sprintf(", CAST(count(*) FILTER (a.t <= %[2]d AND x.l & %[3]d <> 0) AS DOUBLE) AS x%[1]d, CAST(count(*) FILTER (a.t <= %[2]d) AS DOUBLE) AS y%[1]d",
+			l, c.EndMS-w.MS, 1<<l)
+		ofArm += fmt.Sprintf(", count(*) FILTER (y%[1]d > 0), sum(x%[1]d), sum(y%[1]d), sum(x%[1]d * x%[1]d), sum(y%[1]d * y%[1]d), sum(x%[1]d * y%[1]d)", l)
+		s := &row.Labels[l]
+		to = append(to, &s.Users, &s.X, &s.Y, &s.XX, &s.YY, &s.XY)
+	}
+	if err := c.db.labelPages(ctx, c.o.Windows, types); err != nil {
+		return err
+	}
+	c.Arms = map[string]*served.ArmCounts{}
+	query := fmt.Sprintf("SELECT arm, count(*)%s FROM (SELECT a.arm, a.u%s FROM %s WHERE %s AND a.shares = %s AND a.%s GROUP BY a.arm, a.u) GROUP BY arm",
+		ofArm, ofUser, labelledSQL, c.assignedSQL(), quoteText(c.Shares), c.periodSQL())
+	return c.db.queryRows(ctx, query, to, func() error {
+		c.Arms[arm] = &served.ArmCounts{Users: row.Users, Labels: slices.Clone(row.Labels)}
+		return nil
+	})
+}

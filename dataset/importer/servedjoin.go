@@ -1,0 +1,176 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/spelling"
+)
+
+// This file joins the pages of a served log with actions, for a data set and for an experiment
+// alike. It creates these relations, whose ids u and i have one spelling for each whole number:
+//
+//	page_rows   the rows of the files of pages, with their filename
+//	answers     a row for each answer, whose rowid is the number of its page
+//	acted       (u, i, t, kind, request, is_posted)
+//	labelled    (page, i, l) with the bits of the labels that an item of a page has
+
+// ServedLog is an open served log.
+type ServedLog struct {
+	Store checkpoints.Store
+	Dir   string // the store's folder; empty: it is no local one, and its files are copied
+}
+
+func (l *ServedLog) listFiles(ctx context.Context) ([]served.File, error) {
+	files, err := served.ListFiles(ctx, l.Store)
+	if err == nil && !slices.ContainsFunc(files, func(f served.File) bool { return f.Dir == served.PagesDir }) {
+		return nil, fmt.Errorf("%s has no pages: want the place of `ringleader serve --served`, whose files appear within a minute of an answer", l.Store.URL())
+	}
+	return files, err
+}
+
+// readSQL returns a query for all rows of one table's files, or "" if it has none. Copies go into
+// the folder work.
+func (l *ServedLog) readSQL(ctx context.Context, files []served.File, dir, work string) (string, error) {
+	var paths []string
+	for k, f := range files {
+		if f.Dir != dir {
+			continue
+		}
+		path := filepath.Join(l.Dir, f.Name)
+		if l.Dir == "" {
+			progress.Report(ctx, "fetching the served log: files", k, len(files))
+			path = filepath.Join(work, "served", f.Name)
+			if err := l.copyFile(ctx, f.Name, path); err != nil {
+				return "", err
+			}
+		}
+		paths = append(paths, quoteText(escapePattern(path)))
+	}
+	if len(paths) == 0 {
+		return "", nil
+	}
+	return "FROM read_parquet([" + strings.Join(paths, ", ") + "], union_by_name = true, filename = true, hive_partitioning = false)", nil
+}
+
+func (l *ServedLog) copyFile(ctx context.Context, name, path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	body, err := l.Store.Open(ctx, name)
+	if err != nil {
+		return err
+	}
+	file, err := os.Create(path)
+	if err == nil {
+		_, err = io.Copy(file, body)
+		err = errors.Join(err, file.Close())
+	}
+	return errors.Join(err, body.Close())
+}
+
+// findLongest returns the length of the longest window.
+func findLongest(windows []served.Window) (ms int64) {
+	for _, w := range windows {
+		ms = max(ms, w.MS)
+	}
+	return ms
+}
+
+func startOfDate(date string) int64 {
+	day, _ := time.Parse(time.DateOnly, date) // an impossible date is before all others
+	return day.UnixMilli()
+}
+
+// loadServed creates page_rows, answers and acted with the rows from fromMS to before endMS. It
+// returns errNoRows if no file of pages has such a date.
+func (db *database) loadServed(ctx context.Context, log *ServedLog, files []served.File, fromMS, endMS int64) error {
+	files = slices.DeleteFunc(slices.Clone(files), func(f served.File) bool {
+		return startOfDate(f.Date)+dayMS <= fromMS || startOfDate(f.Date) >= endMS
+	})
+	pages, err := log.readSQL(ctx, files, served.PagesDir, db.dir)
+	if err != nil {
+		return err
+	} else if pages == "" {
+		return errNoRows
+	}
+	actions, err := log.readSQL(ctx, files, served.ActionsDir, db.dir)
+	if err != nil {
+		return err
+	}
+	inTime := fmt.Sprintf("time_ms >= %d AND time_ms < %d", fromMS, endMS)
+	// Of the answers to a repeated request, the first one counts: an earlier night may have added it.
+	err = db.exec(ctx, "CREATE VIEW page_rows AS "+pages,
+		`CREATE TABLE answers AS SELECT filename, received_us, `+wholeNumberSQL(`"user"`)+` AS u, time_ms AS t, request, experiment, shares, arm, lost_rows,
+			row_number() OVER (PARTITION BY u, request ORDER BY received_us, filename) > 1 AS is_repeat
+			FROM page_rows WHERE "position" = 1 AND `+inTime,
+		"CREATE TABLE acted(u VARCHAR, i VARCHAR, t BIGINT, kind VARCHAR, request VARCHAR, is_posted BOOLEAN, received_us BIGINT)")
+	if err != nil || actions == "" {
+		return err
+	}
+	return db.exec(ctx, fmt.Sprintf("INSERT INTO acted SELECT %s, %s, time_ms, action, request, true, received_us %s WHERE %s",
+		wholeNumberSQL(`"user"`), wholeNumberSQL("item"), actions, inTime))
+}
+
+// seenSQL joins each row r of a page that counts with its answer a.
+const seenSQL = "page_rows r JOIN answers a ON a.filename = r.filename AND a.received_us = r.received_us AND NOT a.is_repeat AND a.u IS NOT NULL"
+
+// findTypes returns the action types that give a window's label, and a name that none of the known
+// types has. Names ignore case. The only type of a log without types gives the only label.
+func findTypes(w served.Window, labels int, known []string) (types []string, unknown string) {
+	names := w.Types
+	if len(names) == 0 {
+		if names = []string{w.Label}; labels == 1 && slices.Equal(known, []string{onlyType}) {
+			return known, ""
+		}
+	}
+	for _, name := range names {
+		found := spelling.FindType(name, known, slices.Repeat([]bool{true}, len(known)))
+		if types = append(types, found); !slices.Contains(known, found) {
+			unknown = name
+		}
+	}
+	return types, unknown
+}
+
+// labelPages creates the table labelled. types has the action types of each window.
+//
+// An action labels one page within its window: the one that it names, or else the user's last one
+// with its item. The named page may also be later than the action, since clocks differ.
+func (db *database) labelPages(ctx context.Context, windows []served.Window, types [][]string) error {
+	statements := []string{
+		`CREATE TABLE chances AS SELECT * FROM (SELECT a.rowid AS page, a.u, a.t, a.request, ` + wholeNumberSQL("r.item") + ` AS i FROM ` + seenSQL + `)
+			SEMI JOIN acted USING (u, i)`,
+		"CREATE TABLE last_chances AS SELECT u, i, t, arg_max(page, request) AS page FROM chances GROUP BY u, i, t",
+		"CREATE TABLE label_bits(page BIGINT, i VARCHAR, l BIGINT)",
+	}
+	for l, w := range windows {
+		var quoted []string
+		for _, name := range types[l] {
+			quoted = append(quoted, quoteText(name))
+		}
+		// A posted action is in the shop's own log too, where it lacks its request and has another time.
+		statements = append(statements, fmt.Sprintf(`INSERT INTO label_bits
+			SELECT coalesce(named.page, CASE WHEN x.t - last.t < %[1]d THEN last.page END), x.i, %[2]d
+			FROM (FROM acted own WHERE kind IN (%[3]s) AND (is_posted OR NOT EXISTS (
+				FROM acted p WHERE p.is_posted AND p.u = own.u AND p.i = own.i AND p.kind = own.kind AND abs(p.t - own.t) < %[1]d))) x
+			LEFT JOIN chances named ON named.u = x.u AND named.i = x.i AND named.request = x.request AND abs(x.t - named.t) < %[1]d
+			ASOF LEFT JOIN last_chances last ON last.u = x.u AND last.i = x.i AND x.t >= last.t`, w.MS, 1<<l, strings.Join(quoted, ", ")))
+	}
+	return db.exec(ctx, append(statements,
+		"CREATE TABLE labelled AS SELECT page, i, bit_or(l) AS l FROM label_bits WHERE page IS NOT NULL GROUP BY page, i",
+		"DROP TABLE chances", "DROP TABLE last_chances", "DROP TABLE label_bits")...)
+}
+
+// labelledSQL is seenSQL with the labels x.l of each row, which are null if it has none.
+var labelledSQL = seenSQL + " LEFT JOIN labelled x ON x.page = a.rowid AND x.i = " + wholeNumberSQL("r.item")

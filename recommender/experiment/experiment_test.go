@@ -1,0 +1,148 @@
+package experiment
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/internal/objection"
+)
+
+func mustDesign(t *testing.T, name, arms, shares string) *Design {
+	t.Helper()
+	d, err := NewDesign(name, strings.Fields(arms), strings.Fields(shares))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func TestAssign(t *testing.T) {
+	before, after := mustDesign(t, "e", "a b c", "b=10 c=20"), mustDesign(t, "e", "a b c", "b=30 c=25")
+	five, other := mustDesign(t, "e", "a b c d e", "b=0 d=5"), mustDesign(t, "f", "a b c", "b=10 c=20")
+	const users = 20_000
+	counts, same := map[*Design][]float64{}, 0.0
+	for u := range users {
+		id := fmt.Sprint(1000 + u)
+		for _, d := range []*Design{before, after, five} {
+			if counts[d] == nil {
+				counts[d] = make([]float64, len(d.Arms))
+			}
+			counts[d][d.Assign(id)]++
+		}
+		if was := before.Assign(id); was != 0 && after.Assign(id) != was || before.Assign(" "+id+".0") != was {
+			t.Fatalf("user %s has left the arm %d", id, was)
+		}
+		if before.Assign(id) == other.Assign(id) {
+			same++
+		}
+	}
+	for d, ofArm := range counts {
+		for i, arm := range d.Arms {
+			if want := users * arm.Share / 100; math.Abs(ofArm[i]-want) > 4*math.Sqrt(want) {
+				t.Errorf("%s: %s has %g users, want about %g", d.FormatShares(), arm.Name, ofArm[i], want)
+			}
+		}
+	}
+	if want := .7*.7 + .1*.1 + .2*.2; math.Abs(same/users-want) > .02 {
+		t.Errorf("%g of the users have the same arm in another experiment, want %g", same/users, want)
+	}
+}
+
+func TestDesigns(t *testing.T) {
+	for arms := 2; arms <= mostArms; arms++ {
+		d := mustDesign(t, "e", strings.Join(strings.Split("abcdefghijklmnop"[:arms], ""), " "), "")
+		if again, err := parseDesign("e", d.FormatShares()); err != nil || again.FormatShares() != d.FormatShares() {
+			t.Errorf("%s is read as %v, %v", d.FormatShares(), again, err)
+		}
+	}
+	for _, c := range [][3]string{
+		{"a", "", "want 2 to 16"}, {"a a", "", "different names"}, {"a b,c", "", `name "b,c"`},
+		{"a b", "a=60 b=50", "add up to 110"}, {"a b", "a=.5 b=.5", "add up to 1 percent"}, {"a b c", "a=60 b=50", "add up to 110"},
+		{"a b", "c=5", "each of the arms a, b"}, {"a b", "b=1 b=2", "at most one"}, {"a b", "b=NaN", "from 0 to 100"}, {"a b", "b", "ARM=PERCENT"},
+	} {
+		if _, err := NewDesign("e", strings.Fields(c[0]), strings.Fields(c[1])); err == nil || !strings.Contains(err.Error(), c[2]) {
+			t.Errorf("%q: %v", c, err)
+		}
+	}
+}
+
+var clicks = []served.Window{{Label: "<click>", MS: 60_000}}
+
+// simulate draws an experiment in which a tenth of the users sees half of the impressions. Those
+// of the second arm click more by a lift.
+func simulate(d *Design, random *rand.Rand, users int, lift float64) *served.ExperimentCounts {
+	c := &served.ExperimentCounts{Experiment: d.Name, Period: served.Period{Shares: d.FormatShares()}, Arms: map[string]*served.ArmCounts{}}
+	for _, arm := range d.Arms {
+		c.Arms[arm.Name] = &served.ArmCounts{Labels: make([]served.LabelSums, 1)}
+	}
+	for u := range users {
+		arm := d.Assign(fmt.Sprint(u))
+		x, y, rate := 0.0, math.Ceil(5*math.Exp(1.3*random.NormFloat64())), .4*random.Float64()*(1+lift*float64(arm))
+		for range int(y) {
+			if random.Float64() < rate {
+				x++
+			}
+		}
+		counts := c.Arms[d.Arms[arm].Name]
+		counts.Users++
+		s := counts.Labels[0]
+		counts.Labels[0] = served.LabelSums{Users: s.Users + 1, X: s.X + x, Y: s.Y + y, XX: s.XX + x*x, YY: s.YY + y*y, XY: s.XY + x*y}
+	}
+	return c
+}
+
+func TestIntervals(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	report := func(c *served.ExperimentCounts) Figure {
+		r, err := NewReport(c, clicks, objection.Waivers{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Labels[0].Arms[1]
+	}
+	var perUser, rate int
+	for e := range 200 {
+		f := report(simulate(mustDesign(t, fmt.Sprint("e", e), "old new", []string{"", "new=20"}[e%2]), random, 2000, 0))
+		perUser += map[string]int{"unclear": 1}[f.Lift.Verdict()]
+		rate += map[string]int{"unclear": 1}[f.RateLift.Verdict()]
+	}
+	t.Logf("of 200 experiments with equal arms, %d intervals of the count contain 0, and %d of the rate", perUser, rate)
+	if min(perUser, rate) < 180 || max(perUser, rate) > 198 {
+		t.Errorf("want 180 to 198")
+	}
+	f := report(simulate(mustDesign(t, "planted", "old new", ""), random, 100_000, .1))
+	for _, l := range []*Lift{f.Lift, f.RateLift} {
+		if l.Verdict() != "better" || l.Interval[0] > .1 || l.Interval[1] < .1 {
+			t.Errorf("a lift of 10 %% is reported as %v", l)
+		}
+	}
+}
+
+func TestObjections(t *testing.T) {
+	for reason, spoil := range map[string]func(*served.ExperimentCounts){
+		"where its share of 50 % would give": func(c *served.ExperimentCounts) { c.Arms["new"].Users = c.Arms["new"].Users * 3 / 4 },
+		"the arm old has":                    func(c *served.ExperimentCounts) { delete(c.Arms, "new") },
+		"could not write 20 of":              func(c *served.ExperimentCounts) { c.Rows, c.LostRows = 1000, 20 },
+		"from server to server":              func(c *served.ExperimentCounts) { c.Pages, c.InterruptedPages, c.Stretches = 9, 500, 200 },
+	} {
+		c := simulate(mustDesign(t, "e", "old new", ""), rand.New(rand.NewPCG(1, 2)), 2000, 0)
+		spoil(c)
+		_, err := NewReport(c, clicks, objection.Waivers{})
+		found := objection.List(err)
+		if len(found) != 1 || !strings.Contains(found[0].Reason, reason) {
+			t.Fatalf("%v; want %q", err, reason)
+		}
+		r, err := NewReport(c, clicks, objection.OfFlags([]string{found[0].Name}))
+		var text, page strings.Builder
+		if err != nil || r.Print(&text) != nil || r.HTML(&page) != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(text.String(), reason) || !strings.Contains(page.String(), reason) || strings.Contains(page.String(), "<click>") {
+			t.Errorf("with a waiver:\n%s\n%s", &text, &page)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package experiment
+
+import (
+	_ "embed" // the template of the page
+	"fmt"
+	"html/template"
+	"io"
+	"math"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+)
+
+// String returns the lift in percent, with its interval. l may be nil.
+func (l *Lift) String() string {
+	if l == nil {
+		return ""
+	}
+	return fmt.Sprintf("%+.1f %% (%+.1f to %+.1f)", 100*l.Estimate, 100*l.Interval[0], 100*l.Interval[1])
+}
+
+// Verdict is better or worse if the whole interval says so, and otherwise unclear.
+func (l *Lift) Verdict() string {
+	switch {
+	case l.Interval[0] > 0:
+		return "better"
+	case l.Interval[1] < 0:
+		return "worse"
+	}
+	return "unclear"
+}
+
+// DescribePeriod returns the time of the experiment's pages.
+func (r *Report) DescribePeriod() string {
+	return fmt.Sprintf("%s to %s UTC", formatTime(r.FromMS), formatTime(r.LastMS))
+}
+
+// ListNotes returns a sentence for all that the figures leave out.
+func (r *Report) ListNotes() (notes []string) {
+	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	for _, o := range r.Waived {
+		add("The figures may be biased: %s.", o.Reason)
+	}
+	for _, l := range r.Labels {
+		var users, count int64
+		for _, f := range l.Arms {
+			users += f.Users
+			count += f.Count
+		}
+		if users == 0 {
+			add("No window of %s has closed by %s UTC.", l.Window, formatTime(r.EndMS))
+		} else if count == 0 {
+			add("No impression has the label %s. Do the clients post actions of that type?", l.Label)
+		}
+	}
+	for _, p := range r.OtherPeriods {
+		add("The period with the shares %s, from %s to %s UTC, is left out.", p.Shares, formatTime(p.FromMS), formatTime(p.LastMS))
+	}
+	if r.InterruptedPages > 0 {
+		add("Pages with the same shares, but before or after a change of them, are left out: %d.", r.InterruptedPages)
+	}
+	if r.UnassignedPages > 0 {
+		add("Pages without a user or with a named arm are left out: %d.", r.UnassignedPages)
+	}
+	if r.RepeatedPages > 0 {
+		add("Answers to a repeated request are left out: %d.", r.RepeatedPages)
+	}
+	if r.LostRows > 0 {
+		add("Rows that the servers could not write: %d.", r.LostRows)
+	}
+	return notes
+}
+
+// Print writes the report as tables for a terminal. The last one has the form of the paper's
+// table 2.
+func (r *Report) Print(w io.Writer) error {
+	var b strings.Builder
+	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(t, "experiment %s, %s\n", r.Experiment, r.DescribePeriod())
+	for _, l := range r.Labels {
+		fmt.Fprintf(t, "\n%s\tusers\tcount\tper user\trate\tlift of the rate\n", printable.Escape(l.Window))
+		for _, f := range l.Arms {
+			fmt.Fprintf(t, "%s\t%d\t%d\t%.4g\t%.4g\t%s\n", f.Arm, f.Users, f.Count, f.PerUser, f.Rate, f.RateLift)
+		}
+	}
+	fmt.Fprintf(t, "\nLift of the count per user over %s, with its 95 %% interval\n\tshare\tusers", r.Arms[0].Name)
+	for _, l := range r.Labels {
+		fmt.Fprintf(t, "\t%s", printable.Escape(l.Label))
+	}
+	for i, arm := range r.Arms {
+		fmt.Fprintf(t, "\n%s\t%.4g %%\t%d", arm.Name, arm.Share, arm.Users)
+		for _, l := range r.Labels {
+			fmt.Fprintf(t, "\t%s", describeLift(i, l.Arms[i].Lift))
+		}
+	}
+	_ = t.Flush() // a strings.Builder returns no errors
+	b.WriteString("\n")
+	for i, note := range r.ListNotes() {
+		if i == 0 {
+			b.WriteString("\n")
+		}
+		fmt.Fprintln(&b, printable.Escape(note))
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func describeLift(arm int, l *Lift) string {
+	if arm == 0 {
+		return "control"
+	} else if l == nil {
+		return "too few"
+	}
+	return l.String()
+}
+
+//go:embed report.html
+var pageHTML string
+
+// HTML writes the report as one page without scripts and external resources.
+func (r *Report) HTML(w io.Writer) error {
+	widest := 0.01
+	for _, l := range r.Labels {
+		for _, f := range l.Arms {
+			if f.Lift != nil {
+				widest = max(widest, math.Abs(f.Lift.Interval[0]), math.Abs(f.Lift.Interval[1]))
+			}
+		}
+	}
+	t, err := template.New("report").Funcs(template.FuncMap{
+		"describeLift": describeLift,
+		// place is where a lift lies in the picture of its interval, whose middle is 0.
+		"place": func(lift float64) string { return fmt.Sprintf("%.1f", 100+94*lift/widest) },
+	}).Parse(pageHTML)
+	if err != nil {
+		return err
+	}
+	return t.Execute(w, r)
+}

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/served"
+)
+
+const (
+	maxFeatures    = 2*dataset.MaxFeatures + 1 // numbers, categories and the position
+	maxFeatureName = 200                       // bytes
+)
+
+// readFeatures checks the features of a request, and stores them in its query.
+func (p *pool) readFeatures(q *query, r *Request) (err error) {
+	if len(r.Features) == 0 {
+		return nil
+	}
+	if q.sent, err = listFeatures(r); err != nil {
+		return err
+	}
+	var table featureTable
+	if q.ranker != nil {
+		table = *q.ranker.features
+	}
+	q.features = make([]*encodedFeature, len(table.all))
+	for i := range q.sent {
+		sent := &q.sent[i]
+		if f, isRead := table.indices[sent.Name]; isRead {
+			q.features[f], err = table.encodeFeature(f, &sent.Feature)
+		} else if sent.Name != table.position {
+			q.ignored = append(q.ignored, sent.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	q.places = make(map[int32]int, len(r.Candidates))
+	// a repeated candidate has its first values
+	for place, id := range slices.Backward(r.Candidates) {
+		if item, found := p.findItem(id); found {
+			q.places[item] = place
+		} else if item, found := q.strangers.numbers[id]; found {
+			q.places[item] = place
+		}
+	}
+	return p.checkIgnored(q)
+}
+
+// listFeatures checks all that does not depend on a ranker, and sorts the features by name.
+func listFeatures(r *Request) ([]served.NamedFeature, error) {
+	if len(r.Features) > maxFeatures {
+		return nil, badRequest("features has %d names: want at most %d", len(r.Features), maxFeatures)
+	}
+	all := make([]served.NamedFeature, 0, len(r.Features))
+	for _, name := range slices.Sorted(maps.Keys(r.Features)) {
+		f := r.Features[name]
+		switch {
+		case name == "" || len(name) > maxFeatureName || strings.ContainsFunc(name, unicode.IsControl):
+			return nil, badRequest("features has %.100q: want names of 1 to %d bytes, without control characters", name, maxFeatureName)
+		case f.IsList && r.Candidates == nil:
+			return nil, badRequest("features.%s is a list: want one value, or candidates, for each of which the list has a value", name)
+		case f.IsList && len(f.Numbers) != len(r.Candidates):
+			return nil, badRequest("features.%s has %d values: want one for each of the %d candidates, or a single value without a list",
+				name, len(f.Numbers), len(r.Candidates))
+		}
+		for _, number := range f.Numbers {
+			if math.Abs(number) > math.MaxFloat32 {
+				return nil, badRequest("features.%s has the value %g: %v", name, number, served.ErrValue)
+			}
+		}
+		all = append(all, served.NamedFeature{Name: strings.ToLower(name), Feature: f})
+	}
+	slices.SortStableFunc(all, func(a, b served.NamedFeature) int { return strings.Compare(a.Name, b.Name) })
+	for i := 1; i < len(all); i++ {
+		if all[i].Name == all[i-1].Name {
+			return nil, badRequest("features has %q twice, in other letters: want it once", all[i].Name)
+		}
+	}
+	return all, nil
+}
+
+// hasSent tells whether the request has a feature, whose name is in small letters.
+func (q *query) hasSent(name string) bool {
+	_, found := slices.BinarySearchFunc(q.sent, name, func(f served.NamedFeature, name string) int { return strings.Compare(f.Name, name) })
+	return found
+}
+
+// checkIgnored refuses what looks like a typing mistake: a feature that no arm reads, in a request
+// that lacks one that only a request can supply. All arms give the same verdict, or they would
+// differ in whom they answer.
+func (p *pool) checkIgnored(q *query) error {
+	unread := slices.IndexFunc(q.ignored, func(name string) bool {
+		return !slices.ContainsFunc(p.rankers, func(r *sorter) bool { return r != nil && r.features.knows(name) })
+	})
+	if unread < 0 {
+		return nil
+	}
+	for _, r := range p.rankers {
+		if r == nil {
+			continue
+		}
+		t := r.features
+		lacking := t.listNames(func(f int) bool {
+			return !t.items.Supplies(f, len(t.encoding.Numbers)) && !q.hasSent(strings.ToLower(t.all[f].Name))
+		})
+		if len(lacking) > 0 {
+			return badRequest("features has %.100q, which no ranker reads, and lacks %.500s: want the right name, or null for each of those",
+				q.ignored[unread], strings.Join(lacking, ", "))
+		}
+	}
+	return nil
+}
+
+// knows tells whether a name in small letters is a feature or the position.
+func (t *featureTable) knows(name string) bool {
+	_, isRead := t.indices[name]
+	return isRead || name == t.position
+}

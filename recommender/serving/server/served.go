@@ -1,0 +1,132 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server/internal/recent"
+)
+
+// readCatalogueValues reads the features that the served log takes from the catalogue.
+func (c *catalogue) readCatalogueValues(ctx context.Context) error {
+	if c.meta.Ranking == nil {
+		return nil
+	}
+	log, err := impressions.Open(ctx, c.data)
+	if err != nil {
+		return err
+	}
+	c.values, err = log.ReadCatalogueValues(ctx)
+	return errors.Join(err, log.Close())
+}
+
+// checkShown checks what the served log needs of a client's request.
+func (s *server) checkShown(r *Request) error {
+	switch {
+	case len(r.Request) > maxID:
+		return badRequest("request is %.40q: want an id of at most %d bytes", r.Request, maxID)
+	case s.Served != nil && len(r.Candidates) > 0 && r.Count == 0:
+		return badRequest("count is missing: want the number of the candidates that will be shown, because the server logs the items of its answers as seen")
+	}
+	return nil
+}
+
+// logPage gives a successful answer its id, and logs it.
+func (s *server) logPage(r *Request, answer *Response) {
+	if answer.Request = r.Request; s.Served == nil {
+		return
+	}
+	answer.Request = cmp.Or(r.Request, rand.Text())
+	if p := answer.page; p != nil {
+		p.Request = answer.Request
+		s.Served.AddPage(p)
+	}
+}
+
+// describePage returns what the served log keeps of an answer, or nil for a user who is gone.
+func (w *worker) describePage(t *task, answer *Response) *served.Page {
+	q, r := t.query, t.request
+	if r.User != "" && w.isGone(r.User) {
+		return nil
+	}
+	p := &served.Page{
+		User: w.spellUser(r.User), TimeMS: cmp.Or(r.TimeMS, t.recalled.nowMS), Surface: r.Surface,
+		Experiment: answer.Experiment, Arm: answer.Arm, Model: answer.State, Ranker: answer.RankerState,
+		Items: make([]string, len(answer.Items)), Scores: make([]float64, len(answer.Items)),
+	}
+	if q.isAssigned {
+		p.Shares = w.shares
+	}
+	if r.Surface != "" && w.surfaces != nil || len(w.surfaces) == 1 {
+		p.Surface = w.surfaces[q.surface]
+	}
+	for i, item := range answer.Items {
+		p.Items[i], p.Scores[i] = item.Item, item.Score
+	}
+	p.Features = w.pickFeatures(q, answer.Items)
+	return p
+}
+
+// pickFeatures returns the values of some items: from the request, or else from the catalogue.
+func (c *catalogue) pickFeatures(q *query, items []Recommendation) []served.NamedFeature {
+	var listed []string
+	if c.values != nil {
+		listed = c.values.Names
+	}
+	picked := make([]served.NamedFeature, 0, len(q.sent)+len(listed))
+	memory := make([]float64, cap(picked)*len(items))
+	addList := func(name string, value func(i int) (float64, string)) {
+		f := served.Feature{Numbers: memory[:0:len(items)], IsList: true}
+		for i := range items {
+			f.Append(value(i))
+		}
+		picked, memory = append(picked, served.NamedFeature{Name: name, Feature: f}), memory[len(items):]
+	}
+	places := make([]int, len(items))
+	for i := range items {
+		places[i] = q.places[items[i].index]
+	}
+	for _, f := range q.sent {
+		if f.IsList {
+			addList(f.Name, func(i int) (float64, string) { return f.Value(places[i]) })
+		} else {
+			picked = append(picked, f)
+		}
+	}
+	for k, name := range listed {
+		if name = strings.ToLower(name); !q.hasSent(name) {
+			addList(name, func(i int) (float64, string) { return c.values.Value(max(items[i].index, impressions.Unknown), k) })
+		}
+	}
+	return slices.Clip(picked)
+}
+
+// spellUser returns an id as the data set has it, so that a log has one spelling of each user.
+func (c *catalogue) spellUser(id string) string {
+	id = strings.TrimSpace(id)
+	if u, found := c.findStoredUser(id); found {
+		return c.users.User(u).ID
+	}
+	return id
+}
+
+// describePosted returns what the served log keeps of some checked actions.
+func (c *catalogue) describePosted(r *ActionsRequest, checked []recent.Action, nowMS int64) (rows []served.Action) {
+	user := c.spellUser(r.User)
+	for k, a := range checked {
+		if item, found := c.findItem(a.Item); found {
+			a.Item = c.itemID(item)
+		}
+		rows = append(rows, served.Action{
+			User: user, Item: a.Item, Type: a.Type, Surface: a.Surface, Duration: a.Duration,
+			TimeMS: cmp.Or(a.TimeMS, nowMS), Request: cmp.Or(r.Actions[k].Request, r.Request),
+		})
+	}
+	return rows
+}
