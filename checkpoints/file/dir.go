@@ -15,12 +15,6 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 )
 
-// New files and directories get these permissions, less the umask.
-const (
-	filePerm = 0o666
-	dirPerm  = 0o777
-)
-
 // ErrSymlink means that a directory or file of the store is a symbolic link.
 var ErrSymlink = fmt.Errorf("%w: it is a symbolic link, which a store does not follow", checkpoints.ErrNotExist)
 
@@ -63,7 +57,13 @@ func (s *Store) createRoot() (*os.Root, error) {
 		return root, err
 	}
 	if s.limit == "" {
-		if err := atomicfile.MkdirAll(s.dir, dirPerm); err != nil {
+		if err := atomicfile.MkdirAll(filepath.Dir(s.dir), fs.ModePerm); err != nil {
+			return nil, err
+		}
+		if err := atomicfile.MkdirAll(s.dir, s.modes.Dir()); err != nil {
+			return nil, err
+		}
+		if err := s.modes.Apply(s.dir); err != nil {
 			return nil, err
 		}
 		return s.openRoot()
@@ -73,7 +73,7 @@ func (s *Store) createRoot() (*os.Root, error) {
 		return nil, err
 	}
 	return walkDirs(limit, filepath.ToSlash(relative), func(parent *os.Root, name string) (*os.Root, error) {
-		if err := createDir(parent, name); err != nil {
+		if err := s.createDir(parent, name); err != nil {
 			return nil, err
 		}
 		return parent.OpenRoot(name)
@@ -113,7 +113,7 @@ func (s *Store) makeDir(dir string) (*os.Root, error) {
 		return nil, err
 	}
 	return walkDirs(root, path.Clean(dir), func(parent *os.Root, name string) (*os.Root, error) {
-		if err := createDir(parent, name); err != nil {
+		if err := s.createDir(parent, name); err != nil {
 			return nil, err
 		}
 		next, err := openSubdir(parent, name)
@@ -125,11 +125,15 @@ func (s *Store) makeDir(dir string) (*os.Root, error) {
 }
 
 // createDir creates a directory durably, unless the name exists.
-func createDir(parent *os.Root, name string) error {
+func (s *Store) createDir(parent *os.Root, name string) error {
 	if _, err := parent.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := parent.Mkdir(name, dirPerm); err != nil && !errors.Is(err, fs.ErrExist) {
+	err := parent.Mkdir(name, s.modes.Dir())
+	if err == nil {
+		err = s.modes.ApplyIn(parent, name)
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return atomicfile.SyncRoot(parent)

@@ -24,6 +24,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/filemodes"
 )
 
 // Store is a directory. Objects are durable when Put returns, also for other machines if the
@@ -31,6 +32,7 @@ import (
 type Store struct {
 	dir   string
 	limit string // directory that contains dir, and that no link may leave; empty = no limit
+	modes filemodes.Modes
 }
 
 var (
@@ -58,6 +60,9 @@ func OpenWithin(limit, dir string) (*Store, error) {
 	}
 	return s, root.Close()
 }
+
+// SetModes sets who is kept out of new files and directories. Call it before the first Put.
+func (s *Store) SetModes(modes filemodes.Modes) { s.modes = modes }
 
 // URL implements checkpoints.Store.
 func (s *Store) URL() string {
@@ -95,9 +100,13 @@ func (s *Store) putObject(
 		if err := atomicfile.RemoveStale(dir, time.Now()); err != nil {
 			return err
 		}
-		return atomicfile.WriteIn(dir, path.Base(name), filePerm, ifAbsent, func(w io.Writer) error {
+		err = atomicfile.WriteIn(dir, path.Base(name), s.modes.File(), ifAbsent, func(w io.Writer) error {
 			return copyBody(ctx, w, body, size, sum)
 		})
+		if err != nil {
+			return err
+		}
+		return s.modes.ApplyIn(dir, path.Base(name))
 	}
 	// A concurrent Delete may remove the new directory while it is still empty.
 	err := put()
