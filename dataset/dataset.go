@@ -86,6 +86,7 @@ type Meta struct {
 	// The remaining fields are no part of the digest, and earlier versions did not write them.
 	Space  Space   `json:"space,omitempty"` // of the item vectors; Seal computes it for an import
 	Growth *Growth `json:"growth,omitempty"`
+	Leaks  []Leak  `json:"leaks,omitempty"` // only with Ranking
 
 	isRankers bool // this view comes from ForRanker, and has its users and items
 }

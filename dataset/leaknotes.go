@@ -2,23 +2,33 @@ package dataset
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// leakPrefix begins the lines of Meta.Import that say why a ranker may know its labels.
+// Leak is a way in which a ranker can read its labels from a data set.
+type Leak struct {
+	// Waiver names the objection that the user has waived. It is empty if an earlier version has
+	// only warned.
+	Waiver string `json:"waiver,omitempty"`
+	Reason string `json:"reason"`
+}
+
+// leakPrefix begins the lines of Meta.Import in which earlier versions have stored their warnings.
 const leakPrefix = "warning: "
 
-// LabelLeakPrefix begins the line that reports actions which are logged before their impressions.
-const LabelLeakPrefix = leakPrefix + "the log may have the labels: "
-
-// ListLabelLeaks returns these lines of the command that wrote the data set.
-func (m *Meta) ListLabelLeaks() (notes []string) {
+// ListLeaks returns Meta.Leaks, or what a data set of an earlier version has in their place.
+func (m *Meta) ListLeaks() []Leak {
+	if m.Version >= archiveVersion {
+		return slices.Clone(m.Leaks)
+	}
+	var leaks []Leak
 	for _, line := range m.Import {
-		if strings.HasPrefix(line, LabelLeakPrefix) {
-			notes = append(notes, strings.TrimPrefix(line, leakPrefix))
+		if strings.HasPrefix(line, leakPrefix+"the log may have the labels: ") {
+			leaks = append(leaks, Leak{Reason: strings.TrimPrefix(line, leakPrefix)})
 		}
 	}
-	return notes
+	return leaks
 }
 
 // DescribeLeak returns a warning if a model that has trained up to a time knows the labels of the

@@ -51,12 +51,12 @@ func (m *Meta) EvalEndMS() int64 { return m.CutMS + daysToMS(m.EvalDays) }
 func daysToMS(d float64) int64 { return int64(math.Round(d * dayMS)) }
 
 // ComputeDigest returns the correct value of Digest: the SHA-256 of the document's other fields, as
-// 64 hex digits. Name, Source, Import, Space and Growth are left out, because no training reads
-// them. Of the files, only the content counts: the digest does not depend on their number and
+// 64 hex digits. Name, Source, Import, Space, Growth and Leaks are left out, because no training
+// reads them. Of the files, only the content counts: the digest does not depend on their number and
 // encoding.
 func (m Meta) ComputeDigest() (string, error) {
 	m.Digest, m.Name, m.Source, m.Import = "", "", nil, nil
-	m.Space, m.Growth = "", nil
+	m.Space, m.Growth, m.Leaks = "", nil, nil
 	files := []File{{Name: SequencesDir, Content: addContents(m.sequenceFiles())}}
 	for _, f := range m.Files {
 		if isItemFile(f.Name) {

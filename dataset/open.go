@@ -37,6 +37,7 @@ type Dataset struct {
 	retired      []int32   // the keys of listing.RetiredMS, ascending
 	lacksEntries bool      // see LacksEntries
 	imported     *Imported // nil: no such record
+	hidden       Erased    // see Hide
 
 	rankersOnce sync.Once
 	rankers     *Dataset // see ForRanker; nil before its first call

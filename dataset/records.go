@@ -24,6 +24,24 @@ const (
 	rankingName  = "ranking.json"  // see UseKeptRequests
 )
 
+// RowHashesDir is the folder below GrowthDir with the hashes of each daily log's rows.
+const RowHashesDir = "rows"
+
+// ListRowHashes returns the files in RowHashesDir.
+func (m *Meta) ListRowHashes() (files []StoredFile) {
+	for _, f := range m.growthFiles() {
+		if isRowHashes(f) {
+			files = append(files, StoredFile{f.Name, f.Size, f.SHA256})
+		}
+	}
+	return files
+}
+
+func isRowHashes(f File) bool { return strings.HasPrefix(f.Name, GrowthDir+"/"+RowHashesDir+"/") }
+
+// ListGrowthFile lists a file below GrowthDir that the caller puts into the data set.
+func (w *Writer) ListGrowthFile(f StoredFile) { w.growth().Files = append(w.growth().Files, f.file()) }
+
 // Imported says when the items without Listing.EnteredMS entered the catalogue.
 type Imported struct {
 	EndMS int64 `json:"end_ms"` // of the import
@@ -78,20 +96,21 @@ func (m *Meta) GrowthKey() string {
 
 // Repeats tells whether an addition has made the same data set as an earlier one. If that has no
 // records at all, an earlier version may have written it, and the implicit ones are not compared.
-// Nor are the hashes of daily logs, if it has none.
+// Nor are the hashes of daily logs, if it has none. The hashes of their rows never are, since they
+// follow from the logs.
 func (m *Meta) Repeats(earlier *Meta) bool {
 	isImplicit := func(f File) bool {
 		name := strings.TrimPrefix(f.Name, GrowthDir+"/")
 		return name == ImportedName || name == RestoredName || name == rankingName || strings.HasPrefix(name, RequestsDir+"/")
 	}
-	files := m.growthFiles()
+	files := slices.DeleteFunc(slices.Clone(m.growthFiles()), isRowHashes)
 	if !slices.ContainsFunc(earlier.growthFiles(), isImplicit) {
-		files = slices.DeleteFunc(slices.Clone(files), isImplicit)
+		files = slices.DeleteFunc(files, isImplicit)
 	}
 	if earlier.RecordKey(HashesName) == "" {
-		files = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.Name == GrowthDir+"/"+HashesName })
+		files = slices.DeleteFunc(files, func(f File) bool { return f.Name == GrowthDir+"/"+HashesName })
 	}
-	return m.Digest == earlier.Digest && earlier.Growth != nil && slices.Equal(files, earlier.growthFiles())
+	return m.Digest == earlier.Digest && earlier.Growth != nil && slices.Equal(files, slices.DeleteFunc(slices.Clone(earlier.growthFiles()), isRowHashes))
 }
 
 func isMissing(err error) bool {

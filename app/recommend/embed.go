@@ -119,6 +119,7 @@ func Embed(ctx context.Context, opener open.Opener, o EmbedOptions, warn io.Writ
 		return nil, err
 	}
 	defer options.Out.Close()
+	opened.passModesTo(options.Out)
 	if o.From != "" {
 		if options.From, err = opener.Stores.OpenStore(ctx, o.From); err != nil {
 			return nil, err

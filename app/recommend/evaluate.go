@@ -12,6 +12,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/runs"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
@@ -31,18 +33,24 @@ type EvaluateOptions struct {
 	CountAllUsers  bool             // see evaluation.Options
 	K              int              // the same
 	Against        *open.Checkpoint // an older model of the same kind; may be nil
+	Waivers        objection.Waivers
 }
 
 // Evaluate evaluates a checkpoint that was loaded with its job. Notes go to warn.
 func Evaluate(ctx context.Context, opener open.Opener, c *open.Checkpoint, o EvaluateOptions, warn io.Writer) (*evaluation.Report, error) {
-	report, err := evaluateModel(ctx, opener, c, o, warn)
-	if err != nil || o.Against == nil {
-		return report, err
+	if o.Against == nil {
+		return evaluateModel(ctx, opener, c, o, warn)
 	}
-	o.Staleness = nil
-	old, err := evaluateModel(ctx, opener, o.Against, o, warn)
+	// The old model comes first, because it is the one that may have trained on the evaluated days.
+	once := o
+	once.Staleness = nil
+	old, err := evaluateModel(ctx, opener, o.Against, once, warn)
 	if err != nil {
 		return nil, fmt.Errorf("--against: %w", err)
+	}
+	report, err := evaluateModel(ctx, opener, c, o, warn)
+	if err != nil {
+		return nil, err
 	}
 	for _, note := range old.Notes {
 		if !slices.Contains(report.Notes, note) {
@@ -85,6 +93,9 @@ func evaluateModel(ctx context.Context, opener open.Opener, c *open.Checkpoint, 
 		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d held-out users, and %d of %d training users for the fitted baselines\n",
 			used.HeldoutUsers, all.HeldoutUsers, used.Users-used.HeldoutUsers, all.Users-all.HeldoutUsers)
 	}
+	if err := o.checkTrainedDays(f, sample); err != nil {
+		return nil, err
+	}
 	losses, err := runs.ReadLosses(c.RunURL, c.State.Step)
 	if err != nil {
 		return nil, err
@@ -112,6 +123,36 @@ func evaluateModel(ctx context.Context, opener open.Opener, c *open.Checkpoint, 
 	late, err := evaluateLate(ctx, opener, c, options, sample.Meta().HeldoutUsers < data.Meta().HeldoutUsers)
 	report.AddLate(late)
 	return report, err
+}
+
+// checkTrainedDays objects if a model has trained up to the time of a target. It has never seen the
+// held-out users, but it knows what the others chose on those days. The other protocols evaluate on
+// the days of the training by design, and another import may be of another log.
+func (o *EvaluateOptions) checkTrainedDays(f *fitted, sample *dataset.Dataset) error {
+	m := sample.Meta()
+	if f.otherImport || f.trainedUntilMS <= m.CutMS || m.HasLeaveOneOut() || cmp.Or(o.Protocol, evaluation.Window) != evaluation.Window {
+		return nil
+	}
+	var seen, all int
+	for u := range m.HeldoutUsers {
+		s := sample.Actions(u)
+		from, end := m.EvalRange(&s)
+		for i := from; i < end && from >= dataset.MinHistory; i++ {
+			if m.Positive[s.Action[i]] {
+				if all++; s.TimeMS[i] <= f.trainedUntilMS {
+					seen++
+				}
+			}
+		}
+	}
+	if seen == 0 {
+		return nil
+	}
+	until := dataset.FormatTime(f.trainedUntilMS)
+	return o.Waivers.Check(objection.TrainedDays.Object(
+		fmt.Sprintf("the model has trained on actions up to %s, which covers the time of %d of the %d targets after the cut %s, so its figures would be too high",
+			until, seen, all, dataset.FormatTime(m.CutMS)),
+		fmt.Sprintf("evaluate it on later days, from a data add with --cut at %s or later, or train it on this data set", until)))
 }
 
 // addScore gives an evaluation the stored terms and the learned score, as far as the flags want.

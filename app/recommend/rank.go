@@ -10,13 +10,14 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 	"github.com/ringleader-dev/ringleader/recommender/ranker"
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
-// EvaluateRanker evaluates the checkpoint of a ranker. Of the options, it reads Data, Device, K and
-// Against.
+// EvaluateRanker evaluates the checkpoint of a ranker. Of the options, it reads Data, Device, K,
+// Against and Waivers. It leaves out the impressions on which the ranker has trained.
 func EvaluateRanker(ctx context.Context, opener open.Opener, c *open.Checkpoint, o EvaluateOptions, warn io.Writer) (_ *ranking.Report, err error) {
 	data, closeData, err := opener.OpenData(ctx, o.Data)
 	if err != nil {
@@ -33,13 +34,21 @@ func EvaluateRanker(ctx context.Context, opener open.Opener, c *open.Checkpoint,
 			return nil, fmt.Errorf("--against: %w", err)
 		}
 		unseen.FromMS = max(e.model.findRankerCut(), e.old.findRankerCut())
+	} else if !e.model.otherImport && !o.Waivers.Has(string(objection.TrainedDays)) {
+		unseen.FromMS = e.model.findRankerCut()
 	}
+	e.fromMS = unseen.FromMS
 	log, err := impressions.Open(ctx, data)
 	if err == nil {
 		defer func() { err = errors.Join(err, log.Close()) }()
 		e.shown, err = ranking.Load(ctx, log, unseen)
 	}
 	if errors.Is(err, ranking.ErrNoRequests) && unseen.FromMS > e.meta.Ranking.CutMS {
+		if o.Against == nil {
+			return nil, o.Waivers.Check(objection.TrainedDays.Object(
+				fmt.Sprintf("the ranker has trained on the impressions before %s, and the data set evaluates no later one", dataset.FormatTime(unseen.FromMS)),
+				"use a data set with newer impressions after its --rank-cut, or train the ranker on this one"))
+		}
 		err = fmt.Errorf("one of the rankers has trained on the impressions before %s, and the data set evaluates no later one; "+
 			"want a data set with newer impressions after its --rank-cut", dataset.FormatTime(unseen.FromMS))
 	}
@@ -72,6 +81,7 @@ type rankerEvaluation struct {
 	meta       dataset.Meta
 	model, old *fitted // old may be nil
 	shown      *ranking.Impressions
+	fromMS     int64 // shown has no earlier impression
 	dev        device.Device
 }
 
@@ -101,10 +111,14 @@ func (e *rankerEvaluation) compare(ctx context.Context) (*ranking.Report, error)
 	}
 	if e.old != nil {
 		report.Against = e.shown.CompareLosses(scores[0], rankers[0].Seeds[0])
+	} else if e.fromMS > e.meta.Ranking.CutMS {
+		report.Notes = append(report.Notes, fmt.Sprintf("the ranker has trained on the impressions before %s, so only the later ones are evaluated", dataset.FormatTime(e.fromMS)))
 	} else if e.model.findRankerCut() > e.meta.Ranking.CutMS {
 		report.Notes = append(report.Notes, "the ranker was trained on impressions after this data set's --rank-cut, so its figures are too high")
 	}
-	report.Notes = append(report.Notes, e.meta.ListLabelLeaks()...)
+	for _, leak := range e.meta.ListLeaks() {
+		report.Notes = append(report.Notes, leak.Reason)
+	}
 	return report, nil
 }
 

@@ -73,6 +73,7 @@ func Recommend(ctx context.Context, opener open.Opener, o RecommendOptions, warn
 		}
 		defer func() { err = errors.Join(err, lister.Close()) }()
 		lists.Settings = o.listSettings(e.current, &options, lister)
+		e.current.data.passModesTo(lists.Out)
 		lists.Progress = showEmbedded(show)
 		report, err = writeLists(ctx, lister, lists)
 		return err
@@ -142,6 +143,9 @@ func (o *RecommendOptions) listSettings(e *edition, options *server.Options, lis
 		"skip-actions":  strings.Join(o.Request.SkipActions, ","),
 		"blocked-items": fingerprint(items...),
 		"blocked-users": fingerprint(users...),
+	}
+	if key := e.Data.HiddenKey(); key != "" {
+		settings["erased users"] = key
 	}
 	if e.Ranker != nil {
 		settings["ranker"] = e.Ranker.State.String()

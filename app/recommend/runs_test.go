@@ -31,8 +31,20 @@ func untrainedRun(t *testing.T) (data, store string) {
 	data, store = t.TempDir(), t.TempDir()
 	_, err := synth.Write(data, synth.Options{Users: 80, Items: 60, Dim: 8, Actions: 40, Holdout: .4})
 	noError(t, err)
+	writeUntrained(t, data, store)
+	return data, store
+}
+
+// writeUntrained writes a checkpoint at step 1 of an untrained model for a data set.
+func writeUntrained(t *testing.T, data, store string) {
+	t.Helper()
 	spec, err := job.Default("tiny")
 	noError(t, err)
+	writeFirstState(t, spec, data, store)
+}
+
+func writeFirstState(t *testing.T, spec job.Spec, data, store string) {
+	t.Helper()
 	spec.What.Data, spec.What.Steps = data, 1
 	m, err := opener.PinData(t.Context(), &spec)
 	noError(t, err)
@@ -47,7 +59,6 @@ func untrainedRun(t *testing.T) (data, store string) {
 		state.Moment1, state.Moment2 = append(state.Moment1, tensor(make([]float32, p.Len()))), append(state.Moment2, tensor(make([]float32, p.Len())))
 	}
 	writeCheckpoint(t, store, state, spec)
-	return data, store
 }
 
 // writeCheckpoint writes a state into a store, and returns the checkpoint's directory.

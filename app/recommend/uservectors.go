@@ -1,6 +1,7 @@
 package recommend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ type VectorOptions struct {
 	Checkpoint string
 	Data       string
 	Out        string                // a local folder
+	CopiedTo   string                // as in importer.Options
 	Name       string                // of the vectors
 	Device     devices.DeviceOptions // the zero value is the CPU
 	Waivers    objection.Waivers
@@ -39,7 +41,12 @@ func AddUserVectors(
 // and writes a copy of the data set with these vectors. An embedding has the actions before the day
 // of the request (UTC), as a daily job would make it.
 func AddVectors(ctx context.Context, opener open.Opener, o VectorOptions, warn io.Writer) (dataset.Meta, error) {
-	return importer.WriteToFolder(o.Out, func(dir string) (dataset.Meta, error) { return o.writeCopy(ctx, opener, dir, warn) })
+	source, err := opener.Stores.OpenStore(ctx, o.Data)
+	if err != nil {
+		return dataset.Meta{}, err
+	}
+	defer source.Close()
+	return importer.WriteToFolder(o.Out, dataset.FindModes(source), func(dir string) (dataset.Meta, error) { return o.writeCopy(ctx, opener, dir, warn) })
 }
 
 func (o *VectorOptions) writeCopy(ctx context.Context, opener open.Opener, dir string, warn io.Writer) (meta dataset.Meta, err error) {
@@ -88,7 +95,10 @@ func (o *VectorOptions) writeCopy(ctx context.Context, opener open.Opener, dir s
 	if added.Model, err = model.EncodeCopy(f.Job.What, f.params, inputs); err != nil {
 		return meta, err
 	}
-	return RewriteImpressions(ctx, data, dir, dev, func(s *impressions.Source) { s.Added = added })
+	if meta, err = RewriteImpressions(ctx, data, dir, dev, func(s *impressions.Source) { s.Added = added }); err != nil {
+		return meta, err
+	}
+	return meta, handOnLedger(ctx, opener, data, cmp.Or(o.CopiedTo, o.Out), &meta)
 }
 
 // RewriteImpressions writes a copy of a data set to an empty folder, with changed impressions. The

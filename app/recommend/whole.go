@@ -8,9 +8,12 @@ import (
 	"path/filepath"
 
 	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/filemodes"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 )
 
@@ -20,6 +23,7 @@ type present struct {
 	sample *dataset.Dataset // of the users, for the terms of the score
 	digest string           // of the stored data set
 	asOfMS int64
+	modes  filemodes.Modes // for the files that are made from it
 	closers
 }
 
@@ -28,6 +32,13 @@ func (p *present) noteLaterFit(warn io.Writer) {
 	if p.Meta().Digest != p.digest {
 		printNotes(warn, "the score is fitted with the actions and items after the cut too, so its weights differ from those of evaluate; "+
 			"--as-of cut gives the same ones")
+	}
+}
+
+// passModesTo keeps those out of a local store's new files who cannot read the data set.
+func (p *present) passModesTo(out checkpoints.Store) {
+	if local, ok := out.(*file.Store); ok {
+		local.SetModes(p.modes)
 	}
 }
 
@@ -43,14 +54,14 @@ func (c closers) close() (err error) {
 
 // openPresent opens a data set as of the time of --as-of. With late, a time after the cut also has
 // the items that came after the cut. Programs and rankers cannot read these: they know items by
-// their numbers.
+// their numbers. It hides the users in the ledger of erasures.
 func openPresent(ctx context.Context, opener open.Opener, dataURL, asOf string, late bool) (_ *present, err error) {
 	data, closeData, err := opener.OpenData(ctx, dataURL)
 	if err != nil {
 		return nil, err
 	}
 	m := data.Meta()
-	p := &present{Dataset: data, digest: m.Digest, closers: closers{closeData}}
+	p := &present{Dataset: data, digest: m.Digest, modes: dataset.FindModes(data.Source()), closers: closers{closeData}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())
@@ -72,6 +83,11 @@ func openPresent(ctx context.Context, opener open.Opener, dataURL, asOf string, 
 			p.asOfMS = whole.Meta().LastMS
 		}
 	}
+	erased, err := readLedger(ctx, opener, data)
+	if err != nil {
+		return nil, err
+	}
+	p.Hide(ctx, erased)
 	if err := p.LoadAll(ctx); err != nil {
 		return nil, err
 	}

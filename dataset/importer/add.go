@@ -49,12 +49,16 @@ type AddOptions struct {
 	// LeavesShared leaves the days of impressions that have not changed out of the folder, because
 	// WriteToStore copies them.
 	LeavesShared bool
+	// Repeated is set if the call only checks the result of an earlier one, and has that result's
+	// erasures. The call then ignores later erasures in the ledgers, and writes nothing to them.
+	Repeated dataset.Erased
 }
 
 // Add writes a new data set with all of an old one, and the actions of further logs. Items, action
 // types and surfaces keep their numbers, held-out users stay held out, and items keep their
 // vectors. So a model of the old data set can read the new one. Rows that the data set has already
 // count once. The old data set is only read, and readers see a complete new one or none.
+// Add applies and extends the ledgers of package erasures.
 func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Meta, err error) {
 	defer func() {
 		if err != nil {
@@ -74,7 +78,7 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 	if err != nil {
 		return meta, err
 	}
-	out, err := openOutput(a.Out)
+	out, err := openOutput(a.Out, dataset.FindModes(old))
 	if err != nil {
 		return meta, err
 	}
@@ -93,7 +97,14 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 		return meta, err
 	}
 	defer func() { err = errors.Join(err, data.Close()) }()
-	if meta, err = a.writeFolder(ctx, data, out); err != nil {
+	g, err := openGrowth(ctx, data)
+	if err != nil {
+		return meta, err
+	}
+	if meta, err = a.writeFolder(ctx, g, out); err != nil {
+		return meta, err
+	}
+	if err := a.recordErasures(ctx, g); err != nil {
 		return meta, err
 	}
 	return meta, out.publish()
@@ -140,7 +151,6 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	a.options.RequestTime = had.RequestTime
 	a.options.RequestFormat = had.RequestFormat
 	a.options.RankCut = had.RankCut
-	a.options.WaivesLate = had.WaivesLate
 	a.options.RoundVectors = o.RoundVectors || had.RoundVectors
 	if old.Growth != nil { // an exception for one day must not hide the faults of later days
 		a.options.SkipBad, a.options.AllowFuture = had.SkipBad, had.AllowFuture
@@ -153,17 +163,17 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 }
 
 // writeFolder reads the logs, and writes the new data set.
-func (a *addition) writeFolder(ctx context.Context, data *dataset.Dataset, out *output) (meta dataset.Meta, err error) {
-	g, err := openGrowth(ctx, data)
-	if err != nil {
-		return *a.old, err
-	}
+func (a *addition) writeFolder(ctx context.Context, g *growth, out *output) (meta dataset.Meta, err error) {
 	db, err := openDatabase(ctx, out.work.Path, &a.Options)
 	if err != nil {
 		return *a.old, err
 	}
 	g.say = func(what, format string, args ...any) { db.decide(&a.Options, what, format, args...) }
+	g.rows = newRowRecord(g, out.work.Path, a.LeavesShared)
 	err = a.eraseListedUsers(ctx, g)
+	if err == nil {
+		err = a.applyLedgers(ctx, g)
+	}
 	if err == nil {
 		err = a.readLogs(ctx, db, g)
 	}
@@ -214,11 +224,14 @@ func (a *addition) chooseCut(g *growth, firstMS, lastMS int64) (cutMS int64, err
 // readLogs adds the sources, the items and the vectors to the pool of a growth.
 func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error {
 	o := &a.Options
+	var daily []dailyLog
+	hasOthers := len(o.Sources) > 0
 	if a.DailyLogs != "" {
-		logs, err := a.chooseDailyLogs(ctx, g)
-		if err != nil {
+		var err error
+		if daily, err = a.chooseDailyLogs(ctx, g); err != nil {
 			return fmt.Errorf("daily-logs: %w", err)
 		}
+		logs := listAdded(daily)
 		if len(logs) == 0 && o.SQL != "" {
 			o.Sources = nil // the query has no first source
 		}
@@ -233,6 +246,9 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 			err = fmt.Errorf("%w; the data set does not store the options of its import, so give them again", err)
 		}
 		return err
+	}
+	if err := a.checkDailyActions(ctx, db, g, daily, hasOthers); err != nil {
+		return fmt.Errorf("daily-logs: %w", err)
 	}
 	if err := db.listNames(ctx, o, g, hasRows); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
 )
 
@@ -19,7 +20,7 @@ import (
 // sequences, the items, and a dataset.json with the fields that dataset.Seal needs. If the folder
 // has no item vectors, Complete computes the same vectors as Import. If it has the folder
 // DraftImpressions, the data set gets these. The folder must be on a local file system.
-func Complete(ctx context.Context, dir string) (dataset.Meta, error) {
+func Complete(ctx context.Context, dir string, waivers objection.Waivers) (dataset.Meta, error) {
 	meta, shown, err := prepareDraft(ctx, dir)
 	if err != nil {
 		return meta, fmt.Errorf("complete data set: %w", err)
@@ -27,7 +28,7 @@ func Complete(ctx context.Context, dir string) (dataset.Meta, error) {
 	if meta, err = dataset.Seal(ctx, dir, meta); err != nil || shown == nil {
 		return meta, err
 	}
-	if meta, err = shown.write(ctx, dir, &meta); err != nil {
+	if meta, err = shown.write(ctx, dir, &meta, waivers); err != nil {
 		return meta, fmt.Errorf("complete data set: %s: %w", DraftImpressions, err)
 	}
 	return meta, nil

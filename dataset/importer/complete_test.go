@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // makeDraft removes everything from a data set that Complete can make.
@@ -43,14 +44,14 @@ func makeDraft(t *testing.T) (dir string, want dataset.Meta) {
 
 func TestComplete(t *testing.T) {
 	dir, want := makeDraft(t)
-	got, err := importer.Complete(t.Context(), dir)
+	got, err := importer.Complete(t.Context(), dir, objection.Waivers{})
 	if err != nil || got.Digest != want.Digest {
 		t.Errorf("digest %s, %v; want %s", got.Digest, err, want.Digest)
 	}
 	if err := os.WriteFile(filepath.Join(dir, dataset.MetaName), []byte(`{"cut": 3}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := importer.Complete(t.Context(), dir); err == nil || !strings.Contains(err.Error(), `unknown field "cut"`) {
+	if _, err := importer.Complete(t.Context(), dir, objection.Waivers{}); err == nil || !strings.Contains(err.Error(), `unknown field "cut"`) {
 		t.Errorf("wrong field: %v", err)
 	}
 }
@@ -77,13 +78,13 @@ func TestCompleteOnFullDisk(t *testing.T) {
 	if err := os.WriteFile(filler, make([]byte, 1<<20), 0o644); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk is not full: %v", err)
 	}
-	if _, err := importer.Complete(t.Context(), dir); !errors.Is(err, syscall.ENOSPC) {
+	if _, err := importer.Complete(t.Context(), dir, objection.Waivers{}); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("on a full disk: %v", err)
 	}
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := importer.Complete(t.Context(), dir); err != nil || got.Digest != want.Digest {
+	if got, err := importer.Complete(t.Context(), dir, objection.Waivers{}); err != nil || got.Digest != want.Digest {
 		t.Errorf("digest %s, %v; want %s", got.Digest, err, want.Digest)
 	}
 }

@@ -30,6 +30,27 @@ type logHashes struct {
 	Impressions map[string]string `json:"impressions,omitempty"`
 }
 
+// dailyLog is a log that an addition reads: to add its rows, or only to hash them.
+type dailyLog struct {
+	path      string
+	isAdded   bool // it is new, or has changed
+	isChanged bool // the data set has rows of an earlier form
+}
+
+// listAdded returns the paths of the logs whose rows are added.
+func listAdded(logs []dailyLog) (paths []string) {
+	for _, log := range logs {
+		if log.isAdded {
+			paths = append(paths, log.path)
+		}
+	}
+	return paths
+}
+
+// catchUpDays is how far back an addition hashes the rows of logs that were added without hashes.
+// Reading years of logs would hold up a night, and corrections seldom come that late.
+const catchUpDays = 31
+
 func (o *AddOptions) checkDailyLogs() error {
 	if _, err := time.Parse(time.DateOnly, o.FirstDay); o.FirstDay != "" && (err != nil || o.FirstDay > o.Until) {
 		return fmt.Errorf("first-day %q: expected a date such as 2025-04-21, with the option daily-logs, and not after until", o.FirstDay)
@@ -70,7 +91,7 @@ func (a *addition) beginRecord(ctx context.Context, g *growth) (activity, error)
 }
 
 // chooseDailyLogs returns the logs that the data set lacks, and adds them to its record.
-func (a *addition) chooseDailyLogs(ctx context.Context, g *growth) (paths []string, _ error) {
+func (a *addition) chooseDailyLogs(ctx context.Context, g *growth) (logs []dailyLog, _ error) {
 	imported, err := a.beginRecord(ctx, g)
 	if err != nil {
 		return nil, err
@@ -83,7 +104,7 @@ const shownLogsName = "daily-requests.json"
 
 // chooseDailyRequests does the same for impressions. Their first record begins with the day of the
 // last one that the data set has, whose impressions then count once.
-func (a *addition) chooseDailyRequests(ctx context.Context, g *growth, lastMS int64) (paths []string, _ error) {
+func (a *addition) chooseDailyRequests(ctx context.Context, g *growth, lastMS int64) (logs []dailyLog, _ error) {
 	if g.shownLogs == nil || g.shownLogs.Sizes == nil {
 		g.shownLogs = &addedLogs{From: formatDay(lastMS), Sizes: map[string]int64{}}
 	}
@@ -93,22 +114,22 @@ func (a *addition) chooseDailyRequests(ctx context.Context, g *growth, lastMS in
 
 // chooseFromFolder returns the logs of a folder that a record lacks, and adds them to it. imported
 // has the days of the data set if the record is new, and may be nil.
-func (a *addition) chooseFromFolder(ctx context.Context, g *growth, folder string, record *addedLogs, imported activity) (paths []string, _ error) {
+func (a *addition) chooseFromFolder(ctx context.Context, g *growth, folder string, record *addedLogs, imported activity) (logs []dailyLog, _ error) {
 	entries, err := os.ReadDir(folder)
 	if err != nil {
 		return nil, fmt.Errorf("%w; expected a folder on this machine", err)
 	}
-	say, repeated := g.say, "counts twice"
-	hashes := g.hashes.Actions
+	say, hashes, kind := g.say, g.hashes.Actions, ofActions
 	if record == g.shownLogs {
-		hashes = g.hashes.Impressions
+		hashes, kind = g.hashes.Impressions, ofImpressions
 		say = func(what, format string, args ...any) { g.say(what, "of impressions: "+format, args...) }
-		repeated = "only adds its labels"
 	}
-	var names, undated, changed, overlapping []string
+	var names, undated, overlapping []string
 	hasLaterDay := false
 	usualUsers := imported.findUsual(a.old.CutMS / dayMS)
 	cutDay := formatDayNumber(a.old.CutMS / dayMS)
+	until, _ := time.Parse(time.DateOnly, a.Until) // checkDailyLogs has refused other texts
+	catchUpFrom := formatDay(max(until.UnixMilli()-catchUpDays*dayMS, a.old.FirstMS))
 	for _, entry := range entries {
 		name := entry.Name()
 		day, isDated := findDay(name)
@@ -135,14 +156,14 @@ func (a *addition) chooseFromFolder(ctx context.Context, g *growth, folder strin
 		hashes[name] = hash
 		if before, isAdded := record.Sizes[name]; !isAdded || size != before || hash != hashBefore {
 			record.Sizes[name] = size
-			paths = append(paths, path)
+			logs = append(logs, dailyLog{path: path, isAdded: true, isChanged: before > 0})
 			names = append(names, name)
 			hasLaterDay = hasLaterDay || day > record.From
-			if before > 0 {
-				changed = append(changed, name)
-			} else if size > 0 && imported.countUsers(day) > 0 {
+			if before == 0 && size > 0 && imported.countUsers(day) > 0 {
 				overlapping = append(overlapping, name)
 			}
+		} else if day >= catchUpFrom && size > 0 && !g.rows.hasLog(kind, name) {
+			logs = append(logs, dailyLog{path: path})
 		}
 	}
 	missing := record.listMissingDays(a.Until)
@@ -150,10 +171,6 @@ func (a *addition) chooseFromFolder(ctx context.Context, g *growth, folder strin
 		return nil, fmt.Errorf("%s has no new log: expected a name that begins with %s; an empty file is a day without actions", folder, a.Until)
 	}
 	say("logs", "%d to add: %.500s", len(names), strings.Join(names, " "))
-	if len(changed) > 0 {
-		say("warning", "these logs have changed since they were added, and are read again: %.500s. Their earlier rows stay, "+
-			"so a corrected row %s; to replace them, add the logs to a data set from before that day", strings.Join(changed, " "), repeated)
-	}
 	if len(overlapping) > 0 {
 		say("warning", "the data set already has actions on the days of these logs, but perhaps not all: %.500s. "+
 			"A row that differs from its imported form counts twice; to begin with a later day, pass --first-day", strings.Join(overlapping, " "))
@@ -164,7 +181,7 @@ func (a *addition) chooseFromFolder(ctx context.Context, g *growth, folder strin
 	if len(undated) > 0 {
 		say("undated", "%d names in the folder of daily logs do not begin with a date and are not read, such as %q", len(undated), undated[0])
 	}
-	return paths, nil
+	return logs, nil
 }
 
 // listMissingDays returns the days after l.From and up to until without a log, the latest first.

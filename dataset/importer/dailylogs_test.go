@@ -93,7 +93,7 @@ func TestFirstNightBeginsWhereTheDataEnds(t *testing.T) {
 	s := imported.mustAdd(t, "", night)
 	s.expectNote(t, "logs: 2 to add: "+nameDay(30))
 	write(30, shopRow("c1", 30, "s1", "view"))
-	s.mustAdd(t, "", night).expectNote(t, "have changed since they were added, and are read again: "+nameDay(30))
+	s.expectCorrection(t, night, "actions/"+nameDay(30)+".csv", 1)
 }
 
 func TestFirstNightFillsAGapAfterTheCut(t *testing.T) {
@@ -135,7 +135,7 @@ func TestCorrectedLogOfTheSameSize(t *testing.T) {
 	write("s1") // only its time changes
 	s.mustAdd(t, "", night).expectNote(t, "logs: 0 to add")
 	write("s2")
-	s.mustAdd(t, "", night).expectNote(t, "have changed since they were added, and are read again: "+nameDay(8))
+	s.expectCorrection(t, night, "actions/"+nameDay(8)+".csv", 1)
 
 	again, earlier, growth := s.Meta(), s.Meta(), *s.Meta().Growth
 	growth.Files = slices.DeleteFunc(slices.Clone(growth.Files), func(f dataset.File) bool { return strings.HasSuffix(f.Name, dataset.HashesName) })

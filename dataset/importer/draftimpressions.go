@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/dataset/internal/table"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
@@ -68,7 +69,7 @@ func openDraftImpressions(ctx context.Context, dir string, m *dataset.Meta) (*dr
 	if err != nil {
 		return nil, err
 	}
-	m.Ranking = nil
+	m.Ranking, m.Leaks = nil, nil
 	if *m, err = dataset.WriteLate(dir, *m, late); err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func (d *draftImpressions) eachFile(ctx context.Context, folder string, use func
 }
 
 // write gives the impressions to a data set that is complete without them.
-func (d *draftImpressions) write(ctx context.Context, dir string, m *dataset.Meta) (_ dataset.Meta, err error) {
+func (d *draftImpressions) write(ctx context.Context, dir string, m *dataset.Meta, waivers objection.Waivers) (_ dataset.Meta, err error) {
 	s := &d.source
 	if s.StartMS, err = findDraftWindowStart(ctx, dir, m); err != nil {
 		return *m, err
@@ -144,6 +145,11 @@ func (d *draftImpressions) write(ctx context.Context, dir string, m *dataset.Met
 			x.Vector = standin.PlaceText(m, d.words, x.Text)
 		}
 		return nil
+	}
+	s.Report = func(o *impressions.Outcome, m *dataset.Meta) (err error) {
+		remedy := fmt.Sprintf("subtract %d from the impressions' time_ms, or correct the clock of the actions", 1000*o.Leak.FindOffset(.99))
+		m.Leaks, err = checkLeaks(o, nil, waivers, remedy)
+		return err
 	}
 	work, err := scratch.CreateTemp("ringleader-import-")
 	if err != nil {

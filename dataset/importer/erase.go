@@ -14,9 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
-func (g *growth) isErased(id string) bool {
-	return len(g.erased) > 0 && (g.erased[spelling.HashID(id, false)] || g.erased[spelling.HashID(id, true)])
-}
+func (g *growth) isErased(id string) bool { return g.erased.Has(id) }
 
 // eachKeptUser calls use for the users of the old data set who are not erased, in order.
 func (g *growth) eachKeptUser(ctx context.Context, use func(dataset.Sequence) error) error {
@@ -28,8 +26,8 @@ func (g *growth) eachKeptUser(ctx context.Context, use func(dataset.Sequence) er
 	})
 }
 
-// eraseUsers adds ids to the erased users, drops their late actions, and finds the time range of
-// the other users. It returns the ids that the old data set has neither stored nor erased.
+// eraseUsers adds ids to the erased users, and drops these. It returns the ids that the old data
+// set has neither stored nor erased.
 func (g *growth) eraseUsers(ctx context.Context, ids []string) (unknown []string, err error) {
 	var numbers spelling.Numbers
 	err = g.old.EachUserID(ctx, func(id string) error {
@@ -49,22 +47,33 @@ func (g *growth) eraseUsers(ctx context.Context, ids []string) (unknown []string
 		}
 	}
 
-	var kept []action
-	for _, a := range g.pool.actions {
-		if g.isErased(a.user) {
-			delete(unseen, spelling.HashID(a.user, anySpelling))
-			g.erasedActions++
-		} else {
-			kept = append(kept, a)
-		}
+	g.listedErasures = len(unseen)
+	if err := g.dropErasedUsers(ctx, func(id string) { delete(unseen, spelling.HashID(id, anySpelling)) }); err != nil {
+		return nil, fmt.Errorf("erase-users: the list %w", err)
 	}
-	g.pool.actions = kept
+	g.say("erased", "%d ids listed, and %d actions of the data set removed; %d ids are unknown, and their later rows are left out too",
+		len(ids), g.erasedActions, len(unseen))
+	return slices.Sorted(maps.Values(unseen)), nil
+}
 
-	g.keptFirstMS = math.MaxInt64
-	g.keptLastMS = math.MinInt64
-	err = g.old.EachUser(ctx, func(s dataset.Sequence) error {
-		if g.isErased(s.ID) {
-			delete(unseen, spelling.HashID(s.ID, anySpelling))
+// dropErasedUsers drops the late actions of the erased users, and finds the time range of the other
+// users. It calls found for the erased users that the old data set has.
+func (g *growth) dropErasedUsers(ctx context.Context, found func(id string)) error {
+	isDropped := func(id string) bool {
+		if !g.isErased(id) {
+			return false
+		}
+		found(id)
+		g.droppedTags = append(g.droppedTags, tagUser(id))
+		return true
+	}
+	late := len(g.pool.actions)
+	g.pool.actions = slices.DeleteFunc(g.pool.actions, func(a action) bool { return isDropped(a.user) })
+	g.erasedActions += int64(late - len(g.pool.actions))
+
+	g.keptFirstMS, g.keptLastMS = math.MaxInt64, math.MinInt64
+	err := g.old.EachUser(ctx, func(s dataset.Sequence) error {
+		if isDropped(s.ID) {
 			g.markUsed(s.Item)
 			g.erasedActions += int64(len(s.Item))
 		} else {
@@ -74,21 +83,19 @@ func (g *growth) eraseUsers(ctx context.Context, ids []string) (unknown []string
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("cannot be applied: %w", err)
 	}
 	if g.keptFirstMS > g.keptLastMS {
-		return nil, fmt.Errorf("erase-users: the list names all %d users of the data set: want at least one to remain", g.old.Users())
+		return fmt.Errorf("names all %d users of the data set: want at least one to remain", g.old.Users())
 	}
 	err = g.eachRankersUserID(ctx, func(id string) error {
-		delete(unseen, spelling.HashID(id, anySpelling))
+		isDropped(id)
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("cannot be applied: %w", err)
 	}
-	g.say("erased", "%d ids listed, and %d actions of the data set removed; %d ids are unknown, and their later rows are left out too",
-		len(ids), g.erasedActions, len(unseen))
-	return slices.Sorted(maps.Values(unseen)), nil
+	return nil
 }
 
 // eachRankersUserID calls use for the users in the old data set's tables for a ranker, if it has

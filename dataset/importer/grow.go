@@ -30,7 +30,9 @@ type growth struct {
 
 	retire, restore []string       // ids of items; nil without a list
 	erased          dataset.Erased // now and on earlier days
+	listedErasures  int            // of erased, the new ones that the option erase-users names
 	erasedActions   int64          // of the old data set, with its late ones
+	droppedTags     []uint32       // see tagUser; of the erased users that the old data set has
 	// time range of the old data set without the erased users
 	keptFirstMS, keptLastMS int64
 
@@ -40,6 +42,7 @@ type growth struct {
 	logs      *addedLogs // nil: none
 	shownLogs *addedLogs // of impressions; nil: none
 	hashes    logHashes
+	rows      *rowRecord // nil: the new data set gets none
 
 	meta           dataset.Meta    // of the new data set
 	listing        dataset.Listing // of the new data set
@@ -136,6 +139,9 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 	}
 	if err == nil {
 		err = g.writeRecords(w)
+	}
+	if err == nil && g.rows != nil {
+		err = g.rows.writeTo(ctx, w, dir)
 	}
 	if err != nil {
 		return g.meta, errors.Join(err, w.Abort())

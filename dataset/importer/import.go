@@ -25,7 +25,7 @@ func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
 	if err != nil {
 		return meta, fmt.Errorf("import: %w", err)
 	}
-	out, err := openOutput(o.Out)
+	out, err := openOutput(o.Out, o.chooseModes())
 	if err != nil {
 		return meta, fmt.Errorf("import: %w", err)
 	}
@@ -47,6 +47,7 @@ func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
 		}
 		return meta, fmt.Errorf("import: %w", err)
 	}
+	o.reportModes(out.modes)
 	return meta, nil
 }
 

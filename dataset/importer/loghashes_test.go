@@ -12,6 +12,7 @@ func TestLogOfAnEarlierVersionGetsAHash(t *testing.T) {
 	const day, name = "2025-04-21", "2025-04-21.csv"
 	a := &addition{old: &dataset.Meta{}, AddOptions: AddOptions{DailyLogs: t.TempDir(), Until: day}}
 	g := &growth{
+		rows:   &rowRecord{},
 		say:    func(string, string, ...any) {},
 		logs:   &addedLogs{From: day, Sizes: map[string]int64{name: 5}},
 		hashes: logHashes{Actions: map[string]string{}},
@@ -23,8 +24,8 @@ func TestLogOfAnEarlierVersionGetsAHash(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(a.DailyLogs, name), []byte(c.content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		paths, err := a.chooseFromFolder(t.Context(), g, a.DailyLogs, g.logs, nil)
-		if err != nil || len(paths) != c.read {
+		logs, err := a.chooseFromFolder(t.Context(), g, a.DailyLogs, g.logs, nil)
+		if paths := listAdded(logs); err != nil || len(paths) != c.read {
 			t.Errorf("night %d reads %v (error: %v), expected %d logs", night, paths, err, c.read)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -12,21 +12,41 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
-// checkLateImpressions objects if a ranker would find its labels among the users' last actions.
-// With a waiver, the data set keeps a note for evaluate.
-func (w *rankingWriter) checkLateImpressions(leak *impressions.LabelLeak) error {
-	if !leak.IsLikely() {
-		return nil
+// checkLeaks objects to each way in which a ranker would read its own labels. It returns those that
+// are waived, with the leaks of the old data set, which may be nil. A leak is a lasting property of
+// the logs, so its waiver holds for later days. lateRemedy says how to correct late impressions.
+func checkLeaks(s *impressions.Outcome, old *dataset.Dataset, waivers objection.Waivers, lateRemedy string) (leaks []dataset.Leak, _ error) {
+	var found []objection.Objection
+	if late := &s.Leak; late.IsLikely() {
+		reason := fmt.Sprintf("for %d of %d impressions with a label, the log has the user's action on the item only before the request, "+
+			"usually %v before it, so a ranker would read its own labels", late.EarlyLabelled, late.Labelled, time.Duration(late.FindOffset(.5))*time.Second)
+		found = append(found, objection.LateImpressions.Object(reason, lateRemedy))
 	}
-	reason := fmt.Sprintf("for %d of %d impressions with a label, the log has the user's action on the item only before the request, "+
-		"usually %v before it, so a ranker would read its own labels", leak.EarlyLabelled, leak.Labelled, time.Duration(leak.FindOffset(.5))*time.Second)
-	if w.waivesLate {
-		w.db.decide(w.o, "warning", "%s%s", strings.TrimPrefix(dataset.LabelLeakPrefix, "warning: "), reason)
-		return nil
+	for _, f := range s.Giveaways {
+		reason := fmt.Sprintf("the feature %s alone explains %.0f%% of the variance of the label %s in %d impressions, so a ranker would read its own labels",
+			f.Feature, 100*f.Explained, f.Label, f.Impressions)
+		remedy := "if its value, or its being missing, is known only after the user has acted, import without it, or log it at the time of the request"
+		found = append(found, objection.LeakingFeature.ObjectTo(f.Feature, reason, remedy))
 	}
-	shift := w.o.RequestShift - time.Duration(leak.FindOffset(.99))*time.Second
-	return w.o.Waivers.Check(objection.LateImpressions.Object(reason,
-		fmt.Sprintf("if the clocks differ, correct the log with --time, and otherwise move the requests in front of these actions with --request-shift=%v", shift)))
+	if old != nil {
+		leaks = new(old.Meta()).ListLeaks()
+	}
+	found = slices.DeleteFunc(found, func(o objection.Objection) bool {
+		return slices.ContainsFunc(leaks, func(l dataset.Leak) bool { return l.Waiver == o.Name })
+	})
+	if err := waivers.Check(found...); err != nil {
+		return nil, err
+	}
+	for _, o := range found {
+		leaks = append(leaks, dataset.Leak{Waiver: o.Name, Reason: o.Reason})
+	}
+	return leaks, nil
+}
+
+// adviseShift returns the remedy for late impressions.
+func (w *rankingWriter) adviseShift(late *impressions.LabelLeak) string {
+	shift := w.o.RequestShift - time.Duration(late.FindOffset(.99))*time.Second
+	return fmt.Sprintf("if the clocks differ, correct the log with --time, and otherwise move the requests in front of these actions with --request-shift=%v", shift)
 }
 
 // leastExpected is the number of expected labels from which none at all is no chance. Even if the

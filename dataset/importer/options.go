@@ -43,6 +43,8 @@ type Options struct {
 	SkipBad bool
 	Out     string // the folder to create. It may exist if it is empty.
 	Name    string // of the data set; empty: the last part of Out
+	// CopiedTo is the place of the data set if Out is only a temporary folder.
+	CopiedTo string
 
 	User string // column with the user's id, read as text
 	Time string // column with a timestamp, a date, or a number of s, ms, us or ns since 1970

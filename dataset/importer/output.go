@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/filemodes"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 )
 
@@ -19,6 +20,7 @@ type output struct {
 	dir     string
 	created bool         // by this import
 	work    *scratch.Dir // files of DuckDB, and the data set until it is complete
+	modes   filemodes.Modes
 }
 
 // workName is the directory in the output folder in which an import works.
@@ -33,8 +35,8 @@ var optional = []string{dataset.RequestsDir, dataset.GrowthDir, dataset.LeaveOne
 
 // WriteToFolder moves the data set that write makes in a temporary directory into an empty folder.
 // It may be repeated after a kill.
-func WriteToFolder(folder string, write func(dir string) (dataset.Meta, error)) (meta dataset.Meta, err error) {
-	out, err := openOutput(folder)
+func WriteToFolder(folder string, modes filemodes.Modes, write func(dir string) (dataset.Meta, error)) (meta dataset.Meta, err error) {
+	out, err := openOutput(folder, modes)
 	if err != nil {
 		return meta, err
 	}
@@ -47,8 +49,8 @@ func WriteToFolder(folder string, write func(dir string) (dataset.Meta, error)) 
 
 // openOutput creates the folder, or checks that an existing one is empty. It removes the files of
 // an import that was killed there.
-func openOutput(dir string) (_ *output, err error) {
-	o := &output{dir: dir}
+func openOutput(dir string, modes filemodes.Modes) (_ *output, err error) {
+	o := &output{dir: dir, modes: modes}
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		o.created = true
 	}
@@ -95,8 +97,15 @@ func (o *output) checkEmpty() error {
 func (o *output) dataDir() string { return filepath.Join(o.work.Path, "data") }
 
 // publish moves the complete data set to its place, durably. The files are durable already, see
-// dataset.Seal.
+// dataset.Seal. A folder that the user has made keeps its own modes.
 func (o *output) publish() error {
+	err := o.modes.ApplyToTree(o.dataDir())
+	if err == nil && o.created {
+		err = o.modes.Apply(o.dir)
+	}
+	if err != nil {
+		return err
+	}
 	for _, name := range published {
 		err := os.Rename(filepath.Join(o.dataDir(), name), filepath.Join(o.dir, name))
 		if slices.Contains(optional, name) && errors.Is(err, fs.ErrNotExist) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/testkit/powercut"
 )
 
@@ -44,7 +45,7 @@ func TestPowerCut(t *testing.T) {
 	if err := os.CopyFS(shop, os.DirFS(draft)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := importer.Complete(t.Context(), shop); err != nil {
+	if _, err := importer.Complete(t.Context(), shop, objection.Waivers{}); err != nil {
 		t.Fatal(err)
 	}
 	wantDataset(t, filepath.Join(disk.Cut(t), "completed"))

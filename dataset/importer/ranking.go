@@ -18,13 +18,13 @@ import (
 
 // rankingWriter gives a complete data set its requests, in an import and in an addition alike.
 type rankingWriter struct {
-	db         *database
-	o          *Options
-	table      shownTable
-	hasRows    bool // the table impressions exists
-	source     impressions.Source
-	waivesLate bool    // see stored.WaivesLate
-	surfaces   []int32 // the source's number of each row of the table shown_surfaces
+	db       *database
+	o        *Options
+	table    shownTable
+	hasRows  bool // the table impressions exists
+	source   impressions.Source
+	daily    []dailyLog // of the option daily-requests
+	surfaces []int32    // the source's number of each row of the table shown_surfaces
 
 	words *standin.Words // nil: texts do not place items
 	// findStored returns what an old data set of version 2 has of an item and does not owe to
@@ -33,8 +33,8 @@ type rankingWriter struct {
 }
 
 // readTables reads the impressions and the features of the items. The tables described, users and
-// items must exist. isErased tells whose rows are left out, and may be nil.
-func (w *rankingWriter) readTables(ctx context.Context, isErased func(id string) bool) error {
+// items must exist. g is nil in an import.
+func (w *rankingWriter) readTables(ctx context.Context, g *growth) error {
 	db, t := w.db, &w.table
 	if err := db.readItemFeatures(ctx, w.o, t.features); err != nil {
 		return err
@@ -45,8 +45,13 @@ func (w *rankingWriter) readTables(ctx context.Context, isErased func(id string)
 			return fmt.Errorf("requests: %w", err)
 		}
 	}
-	if w.hasRows && isErased != nil {
-		rows, _, err := db.deleteUsers(ctx, "impressions", isErased)
+	if len(w.daily) > 0 {
+		if err := w.checkDailyImpressions(ctx, g); err != nil {
+			return fmt.Errorf("daily-requests: %w", err)
+		}
+	}
+	if w.hasRows && g != nil {
+		rows, _, err := db.deleteUsers(ctx, "impressions", g.isErased)
 		if err != nil {
 			return err
 		}
@@ -100,10 +105,14 @@ func (w *rankingWriter) writeRanking(ctx context.Context, dir string, m *dataset
 	s.Tables.HasOwnVectors = !standin.Made(m)
 	s.Tables.HasUnchosenItems = w.o.AllItems
 	s.Tables.DescribeItems = func(items []dataset.Item) error { return w.describeItems(ctx, m, items) }
-	s.Report = func(summary *impressions.Outcome) ([]string, error) {
+	s.Report = func(summary *impressions.Outcome, m *dataset.Meta) (err error) {
 		w.report(summary)
-		err := w.checkLateImpressions(&summary.Leak)
-		return db.decisions, err
+		m.Leaks, err = checkLeaks(summary, s.Old, w.o.Waivers, w.adviseShift(&summary.Leak))
+		for _, leak := range m.Leaks {
+			db.decide(w.o, "warning", "%s", leak.Reason)
+		}
+		m.Import = db.decisions
+		return err
 	}
 	meta, err := impressions.Write(ctx, dir, db.dir, s)
 	if err != nil {

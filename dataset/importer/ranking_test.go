@@ -284,11 +284,11 @@ func TestImpressionsAfterTheirClicksAreReported(t *testing.T) {
 	waived.Waivers = objection.OfFlags([]string{"late-impressions"})
 	waived.Requests = pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(pagelog.SelectDays(late, 0, 9)))
 	next := importer.Options{Requests: pagelog.Write(t, "shown.csv", pagelog.FormatImpressions(pagelog.SelectDays(late, 9, 12)))}
-	if leaks := new(importShop(t, waived).mustAdd(t, "", importer.AddOptions{Options: next}).Meta()).ListLabelLeaks(); len(leaks) != 1 {
+	if leaks := new(importShop(t, waived).mustAdd(t, "", importer.AddOptions{Options: next}).Meta()).ListLeaks(); len(leaks) != 1 {
 		t.Errorf("a day after the waiver, the data set notes %q", leaks)
 	}
 	o.RequestShift, o.Out = -30*time.Second, o.Out+"-shifted"
-	if leaks := new(imported(t, o).Meta()).ListLabelLeaks(); leaks != nil {
+	if leaks := new(imported(t, o).Meta()).ListLeaks(); leaks != nil {
 		t.Errorf("after the shift, the import reports %q", leaks)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // An import or an addition may also read a table of impressions: one row for each item that was
@@ -28,6 +30,7 @@ type shownTable struct {
 	features         []feature
 	position         string // the feature with the place on the page; empty: none
 	oldLastMS        int64  // of the last impression that the data set has already; 0: it has none
+	isTimeChosen     bool   // an earlier reading of the same addition has set time
 }
 
 // keyColumns are the names that a table may use instead of those in the log's options.
@@ -202,6 +205,8 @@ func (db *database) mentionsOnly(ctx context.Context, option string, have []colu
 // the log writes its times, so a day without actions repeats the earlier choice.
 func (db *database) chooseTime(ctx context.Context, o *Options, t *shownTable) (string, error) {
 	switch {
+	case t.isTimeChosen:
+		return t.time, nil
 	case db.read > 0:
 		return db.requestTime(ctx, "shown_rows", "time")
 	case t.time != "" && t.time != o.Time:
@@ -278,6 +283,7 @@ func (db *database) checkLaterColumns(ctx context.Context, t *shownTable, have [
 // checkEachFile looks for a file that lacks a label or a feature of the others. Its rows would get
 // missing values without a word. A JSON object may leave out any field.
 func (db *database) checkEachFile(ctx context.Context, o *Options, t *shownTable, all []column) error {
+	var found []objection.Objection
 	for _, call := range t.reads {
 		files := call.files
 		if call.function == "read_json" || len(t.reads) == 1 && len(files) == 1 {
@@ -298,18 +304,20 @@ func (db *database) checkEachFile(ctx context.Context, o *Options, t *shownTable
 					return fmt.Errorf("%s: %s: column %q is missing; there are %s: want it in every file", f.option(), file.path, f.name, columnNames(have))
 				}
 			}
-			for _, label := range o.Labels {
+			for l, label := range o.Labels {
 				if label = parseLabel(label).text; hasColumns(have, label) || !hasColumns(all, label) {
 					continue
 				}
 				if db.adding {
 					return fmt.Errorf("labels: %s: column %q is missing; there are %s: want it in every file", file.path, label, columnNames(have))
 				}
-				db.decide(o, "warning", "%s has no column %q, so none of its impressions has this label", file.path, label)
+				reason := fmt.Sprintf("%s has no column %q, so none of its impressions has this label", o.copies.nameObjects(file.path), label)
+				found = append(found, objection.VanishedLabel.ObjectTo(nameLabels(o.Labels)[l], reason, "add the column, or leave that file out"))
+				db.decide(o, "warning", "%s", reason)
 			}
 		}
 	}
-	return nil
+	return o.Waivers.Check(found...)
 }
 
 // describeUnused names the columns that no option reads, because one of them may name the page.

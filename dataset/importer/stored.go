@@ -13,7 +13,6 @@ import (
 	"golang.org/x/text/encoding/ianaindex"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
 // stored has the options that say how a log is read. A data set keeps them for the logs of later
@@ -54,8 +53,6 @@ type stored struct {
 	RequestFormat string        `json:"found_request_time_format,omitempty"`
 	// CutAtEnd, or empty: a date holds only once
 	RankCut string `json:"rank_cut,omitempty"`
-	// WaivesLate says that objection.LateImpressions was waived, which is about a lasting property.
-	WaivesLate bool `json:"waives_late_impressions,omitempty"`
 
 	strict bool // the user has just named Positive, so the data set must have these types
 }
@@ -74,7 +71,6 @@ func (s *stored) rememberRequests(o *Options, t *shownTable) {
 	if s.Labels = nil; !slices.Equal(o.Labels, nameLabels(o.Labels)) {
 		s.Labels = o.Labels
 	}
-	s.WaivesLate = s.WaivesLate || o.Waivers.Has(string(objection.LateImpressions))
 	s.RequestID = o.RequestID
 	s.RequestShift = o.RequestShift
 	s.RequestTime = t.time

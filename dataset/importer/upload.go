@@ -60,10 +60,11 @@ func WriteToStore(
 
 // listShared returns the files of a data set's days that its folder lacks.
 func listShared(dir string, m *dataset.Meta) []dataset.StoredFile {
-	if m.Ranking == nil || m.Ranking.Archive == nil {
-		return nil
+	files := m.ListRowHashes()
+	if m.Ranking != nil && m.Ranking.Archive != nil {
+		files = append(files, m.Ranking.Archive.ListFiles()...)
 	}
-	return slices.DeleteFunc(m.Ranking.Archive.ListFiles(), func(f dataset.StoredFile) bool {
+	return slices.DeleteFunc(files, func(f dataset.StoredFile) bool {
 		_, err := os.Stat(filepath.Join(dir, f.Name))
 		return err == nil
 	})

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
-	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // A ranker's window begins after the last action from which the import has computed item vectors,
@@ -49,7 +47,6 @@ func (db *database) planImport(ctx context.Context, o *Options, m *dataset.Meta)
 		return nil, err
 	}
 	db.options.rememberRequests(o, &w.table)
-	w.waivesLate = db.options.WaivesLate
 	return w, w.checkImport(ctx)
 }
 
@@ -144,7 +141,7 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	w := &rankingWriter{db: db, o: &a.Options, words: g.space.words}
 	w.table = shownTable{time: a.options.RequestTime, timeFormat: a.options.RequestFormat}
 	lastMS, err := a.continueWindow(ctx, w, g)
-	if isMissing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, object.ErrNotExist); isMissing && !isAsked {
+	if isMissing(err) && !isAsked {
 		g.say("requests", "left out, because this copy of the data set lacks their files; no ranker can be served on the result")
 		return nil, nil
 	} else if err != nil {
@@ -157,7 +154,7 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	if err := db.spareKnownUsers(ctx, g.old); err != nil {
 		return nil, err
 	}
-	if err := w.readTables(ctx, g.isErased); err != nil {
+	if err := w.readTables(ctx, g); err != nil {
 		return nil, err
 	}
 	if w.source.Old == nil && !w.hasRows {
@@ -175,7 +172,6 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 		}
 	}
 	a.options.rememberRequests(&a.Options, &w.table)
-	w.waivesLate = a.options.WaivesLate
 	if err := w.checkVanishedLabels(ctx); err != nil {
 		return nil, err
 	}
@@ -196,7 +192,7 @@ func (a *addition) listRequestSources(ctx context.Context, w *rankingWriter, g *
 		if err != nil {
 			return fmt.Errorf("daily-requests: %w", err)
 		}
-		w.table.sources = logs
+		w.table.sources, w.daily = listAdded(logs), logs
 	}
 	if a.Requests != "" {
 		w.table.sources = append(w.table.sources, a.Requests)

@@ -81,9 +81,9 @@ type Source struct {
 	OpenEmbedder OpenEmbedder
 	Added        *Representation // a further one; may be nil
 
-	// Report is called when all requests are written, and returns Meta.Import. nil keeps that.
-	// After an error, the folder is no complete data set with impressions.
-	Report func(*Outcome) ([]string, error)
+	// Report is called when all requests are written, and may set Meta.Import and Meta.Leaks.
+	// After its error, the folder is no complete data set with impressions. It may be nil.
+	Report func(*Outcome, *dataset.Meta) error
 }
 
 // Continue returns a source that changes nothing of a data set with impressions.
@@ -114,7 +114,8 @@ type Outcome struct {
 	// UnknownClickers counts those with a label whose user occurs in no action.
 	UnknownClickers Strangers
 	Leak            LabelLeak
-	UnreadActions   int64 // see dataset.TablesWriter
+	Giveaways       []Giveaway // among the users with new impressions
+	UnreadActions   int64      // see dataset.TablesWriter
 }
 
 // Write adds impressions and a ranker's tables to the complete data set in a folder. It uses work
@@ -138,8 +139,12 @@ func Write(ctx context.Context, dir, work string, s *Source) (_ dataset.Meta, er
 		}
 	}
 	w.outcome.Ranking, w.outcome.UnreadActions = w.ranking, w.tables.UnreadActions
+	if s.Old != nil {
+		w.tables.Meta().Leaks = new(s.Old.Meta()).ListLeaks()
+	}
 	if s.Report != nil {
-		if w.tables.Meta().Import, err = s.Report(&w.outcome); err != nil {
+		w.outcome.Giveaways = w.sample.findGiveaways(s)
+		if err := s.Report(&w.outcome, w.tables.Meta()); err != nil {
 			return dataset.Meta{}, err
 		}
 	}
@@ -172,6 +177,7 @@ type writer struct {
 	old     *Log // nil without Old
 	spool   *spool
 	merged  mergedUsers
+	sample  featureSample
 	changed []changedUser // in the order of their hashes
 	// representations has an element for each of Ranking.Users.
 	representations []representation

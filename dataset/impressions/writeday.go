@@ -50,7 +50,11 @@ func (w *writer) writeDay(ctx context.Context, startMS int64, old *oldDay) (*dat
 		src = w.Old.Source()
 	}
 	err := mergeRecords(w.readStoredDay(ctx, src, old.Day), w.spool.readDay(startMS), func(id string, had, added []Impression) error {
-		return d.addUser(ctx, id, w.mergeImpressions(id, had, added))
+		merged := w.mergeImpressions(id, had, added)
+		if len(added) > 0 {
+			w.sample.addUser(id, merged)
+		}
+		return d.addUser(ctx, id, merged)
 	})
 	if err == nil {
 		err = d.endPart(ctx)

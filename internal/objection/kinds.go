@@ -61,6 +61,14 @@ const (
 	VanishedLabel Kind = "vanished-label:NAME"
 	// SeenLabels: a model of user vectors has trained on the actions that a ranker is to predict.
 	SeenLabels Kind = "seen-labels"
+	// LeakingFeature: a feature of the impressions all but determines a label.
+	LeakingFeature Kind = "leaking-feature:NAME"
+	// TrainedDays: a model would be evaluated on days that it has trained on.
+	TrainedDays Kind = "trained-days"
+	// CorrectedLog: a daily log has lost or changed rows that the data set still has.
+	CorrectedLog Kind = "corrected-log:NAME"
+	// UnrecordedErasure: no ledger can be written, so an erased user would return after a rollback.
+	UnrecordedErasure Kind = "unrecorded-erasure"
 )
 
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
@@ -72,7 +80,7 @@ var kinds = []Kind{
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,
 	EarlyChange, HookStructure, HookCheckpoint, LostOutputs,
 
-	LateImpressions, VanishedLabel, SeenLabels,
+	LateImpressions, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
 }
 
 // Name returns the name of the objection to a subject. A Kind without a placeholder ignores it.

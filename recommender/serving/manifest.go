@@ -46,6 +46,8 @@ type Identity struct {
 	TrendUsers int `json:"trend_users,omitempty"`
 	// Retired is dataset.Meta.RetiredKey.
 	Retired string `json:"retired,omitempty"`
+	// Hidden is dataset.Dataset.HiddenKey.
+	Hidden string `json:"hidden,omitempty"`
 }
 
 // Generation returns the name of the directory. Names sort by as-of time. A name does not depend on

@@ -170,7 +170,7 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 	}
 	x := &export{Options: o, meta: o.Data.Meta()}
 	for u := range x.meta.Users {
-		if o.Data.User(u).TimeMS[0] <= o.AsOfMS {
+		if x.hasRow(u) {
 			x.users++
 		}
 	}
@@ -192,7 +192,7 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 		State: o.State.String(), Job: o.Job.Digest().String(), Step: o.Step, Data: x.meta.Digest,
 		Numerics: o.Device.Class(), AsOfMS: o.AsOfMS, Dim: x.towers.Dim, PartUsers: o.PartUsers,
 		Actions: x.meta.Types, Surfaces: x.meta.Surfaces, Terms: o.Terms, TrendUsers: cmp.Or(o.Catalogue, &scoring.Catalogue{}).TrendUsers,
-		Retired: x.meta.RetiredKey(),
+		Retired: x.meta.RetiredKey(), Hidden: o.Data.HiddenKey(),
 	}
 	return x, nil
 }

@@ -32,7 +32,7 @@ func (x *export) makeShare(ctx context.Context, v *previousVectors) error {
 	}
 	x.total = 0
 	for u := range x.meta.Users {
-		if x.isOwnPart(u/x.PartUsers) && x.Data.User(u).TimeMS[0] <= x.AsOfMS {
+		if x.isOwnPart(u/x.PartUsers) && x.hasRow(u) {
 			x.total++
 		}
 	}

@@ -23,6 +23,12 @@ const (
 
 func partName(k int) string { return fmt.Sprintf("%s%05d.parquet", usersPrefix, k) }
 
+// hasRow tells whether a user gets a vector.
+func (x *export) hasRow(user int) bool {
+	q := x.Data.User(user)
+	return q.TimeMS[0] <= x.AsOfMS && !x.Data.IsHidden(q.ID)
+}
+
 // makeUsers writes the files of the users. It keeps parts that an earlier run has finished.
 func (x *export) makeUsers(ctx context.Context, v *previousVectors) (files []checkpoints.FileInfo, err error) {
 	if err := x.towers.Resize(ctx, x.Threads); err != nil {
@@ -65,8 +71,8 @@ func (x *export) makePart(ctx context.Context, v *previousVectors, k int) (*part
 	p := &part{dim: x.id.Dim}
 	var users []int32
 	for u := k * x.PartUsers; u < min((k+1)*x.PartUsers, x.meta.Users); u++ {
-		if q := x.Data.User(u); q.TimeMS[0] <= x.AsOfMS {
-			users, p.ids = append(users, int32(u)), append(p.ids, q.ID)
+		if x.hasRow(u) {
+			users, p.ids = append(users, int32(u)), append(p.ids, x.Data.User(u).ID)
 		}
 	}
 	n := len(users)

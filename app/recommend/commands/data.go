@@ -48,6 +48,14 @@ func writeData(
 	return importer.WriteToStore(ctx, store, old, func(folder string) (dataset.Meta, error) { return write(folder, path.Base(store.URL())) })
 }
 
+// nameRemote returns the URL of a data set that writeData has to copy, and "" for a local one.
+func nameRemote(out string) string {
+	if open.IsLocal(out) {
+		return ""
+	}
+	return out
+}
+
 // printMeta reports a new data set. The JSON is that of its dataset.json.
 func printMeta(cmd *cobra.Command, asJSON bool, data string, m dataset.Meta) error {
 	return cli.PrintValue(cmd.OutOrStdout(), asJSON, m, "%s: %d users, %d items, %d actions; content digest %s\n", data, m.Users, m.Items, m.Actions, m.Digest)
@@ -55,6 +63,7 @@ func printMeta(cmd *cobra.Command, asJSON bool, data string, m dataset.Meta) err
 
 func dataComplete() *cobra.Command {
 	var asJSON bool
+	var waivers objection.Waivers
 	cmd := &cobra.Command{
 		Use:   "complete FOLDER",
 		Short: "Complete a data set that a Spark or SQL job has written",
@@ -73,13 +82,14 @@ and completes dataset.json. "data import" gives the same digest for the same log
 			if err != nil {
 				return exitcode.With(exitcode.Usage, err)
 			}
-			meta, err := importer.Complete(cmd.Context(), dir)
+			meta, err := importer.Complete(cmd.Context(), dir, waivers)
 			if err != nil {
 				return exitcode.With(exitcode.Input, err)
 			}
 			return printMeta(cmd, asJSON, args[0], meta)
 		},
 	}
+	cli.AddWaiveFlag(cmd, &waivers, objection.LateImpressions, objection.LeakingFeature)
 	return cli.AddJSONSwitch(cmd, &asJSON)
 }
 
@@ -136,7 +146,7 @@ model that was trained on the import: a later one has seen the ranker's labels.`
 		Example: "  ringleader data add-vectors shop --checkpoint run --name pinnerformer --out shop-ranking",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			meta, err := writeData(cmd, env, out, nil, func(folder, _ string) (dataset.Meta, error) {
-				o.Data, o.Out = args[0], folder
+				o.Data, o.Out, o.CopiedTo = args[0], folder, nameRemote(out)
 				return recommend.AddVectors(cmd.Context(), *env.Opener, o, cmd.ErrOrStderr())
 			})
 			if err != nil {

@@ -40,7 +40,8 @@ cut of NEW is where its traffic ends, so a job trains on everything. A SOURCE wi
 day without actions.
 
 With --daily-logs, NEW records which logs it has, so the next call makes up for a night
-that was missed or a log that came late.
+that was missed or a log that came late. A log may gain rows later. If it loses or
+changes one, the command objects, because DATA still has the old row.
 
 --requests and --daily-requests add impressions for a ranker, with the labels and the
 features of the data set. --numbers and --categories may name new columns, which count
@@ -54,7 +55,8 @@ recommended before their first action.
 --retire-items, --restore-items and --erase-users each read a text file with one id on
 each line, and need no SOURCE. A retired item appears in no list until it is restored,
 but stays in the users' histories. An erased user's rows are removed, and are also left
-out of all later sources.`,
+out of all later sources. A ledger beside NEW and DATA also keeps the user out of the
+older data sets of the same import.`,
 		Example: "  ringleader data add shop-0301 day.csv --out shop-0302\n" +
 			"  ringleader data add shop-0301 day.csv --items products.csv --keep-days 365 --out shop-0302\n" +
 			"  ringleader data add shop-0302 --retire-items sold-out.txt --erase-users closed.txt --out shop-new",
@@ -75,14 +77,17 @@ out of all later sources.`,
 			if hasTables := before.Ranking != nil && before.Ranking.Tables != nil; o.Requests == "" && o.DailyRequests == "" && !hasTables {
 				cli.NoteUnused(cmd, "without --requests or --daily-requests", "labels", "numbers", "categories", "position", "request-id", "request-shift", "rank-cut", "rank-until")
 			}
-			add := func(folder, name string) (dataset.Meta, error) {
+			add := func(folder, name string, repeated dataset.Erased) (dataset.Meta, error) {
 				o := o
+				if o.Repeated = repeated; repeated != nil || !open.IsLocal(o.Out) {
+					o.CopiedTo = o.Out
+				}
 				o.LeavesShared = !open.IsLocal(o.Out)
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
 				o.Cache = env.Opener.DataCache()
 				return recommend.AddDays(cmd.Context(), old, o, device, cmd.ErrOrStderr())
 			}
-			meta, err := writeData(cmd, env, o.Out, old, add)
+			meta, err := writeData(cmd, env, o.Out, old, func(folder, name string) (dataset.Meta, error) { return add(folder, name, nil) })
 			if err != nil {
 				meta, err = confirmRepeat(cmd, env, o.Out, &before, add, err)
 			}
@@ -104,7 +109,8 @@ out of all later sources.`,
 	f.StringVar(&o.EraseUsers, "erase-users", "", "FILE: ids of users whose rows are removed, now and from later sources")
 	f.StringVar(&o.DailyLogs, "daily-logs", "", "DIR: add the logs in this folder that DATA lacks; their names begin with a date, as in 2025-04-21.csv")
 	addRequestFlags(cmd, &o.Options)
-	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions, objection.VanishedLabel)
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions, objection.LeakingFeature, objection.VanishedLabel,
+		objection.CorrectedLog, objection.UnrecordedErasure)
 	f.StringVar(&o.DailyRequests, "daily-requests", "", "DIR: as --daily-logs, for impressions")
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time; end trains on all of them from now on, and last-day keeps the last 24 hours for the evaluation")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")
@@ -118,30 +124,35 @@ out of all later sources.`,
 // confirmRepeat lets a scheduler repeat a finished addition. It makes the data set again in a
 // temporary folder, and returns the refusal of the output unless that has the same one, intact.
 func confirmRepeat(
-	cmd *cobra.Command, env cli.Env, out string, before *dataset.Meta, add func(folder, name string) (dataset.Meta, error), refusal error,
+	cmd *cobra.Command, env cli.Env, out string, before *dataset.Meta,
+	add func(folder, name string, repeated dataset.Erased) (dataset.Meta, error), refusal error,
 ) (dataset.Meta, error) {
 	ctx := cmd.Context()
 	there, err := env.Opener.ReadDataMeta(ctx, out)
 	if err != nil || there.Origin != cmp.Or(before.Origin, before.Digest) {
 		return there, refusal
 	}
+	store, err := env.Opener.Stores.OpenStore(ctx, out)
+	if err != nil {
+		return there, err
+	}
+	defer store.Close()
+	erased, err := there.ReadErased(ctx, store)
+	if err != nil {
+		return there, fmt.Errorf("%w; its data set is damaged: %w", refusal, err)
+	}
 	temp, err := scratch.CreateTemp("ringleader-import-")
 	if err != nil {
 		return there, errors.Join(refusal, err)
 	}
 	defer temp.Remove()
-	again, err := add(filepath.Join(temp.Path, "data"), there.Name)
+	again, err := add(filepath.Join(temp.Path, "data"), there.Name, erased)
 	if err != nil {
 		return there, refusal
 	}
 	if !again.Repeats(&there) {
 		return there, fmt.Errorf("%w; its data set differs from the result of this command", refusal)
 	}
-	store, err := env.Opener.Stores.OpenStore(ctx, out)
-	if err != nil {
-		return there, err
-	}
-	defer store.Close()
 	if problems := dataset.Check(ctx, store); len(problems) > 0 {
 		return there, fmt.Errorf("%w; its data set is damaged: %w", refusal, problems[0])
 	}

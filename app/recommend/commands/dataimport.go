@@ -63,6 +63,7 @@ The same files and options always give the same bytes.`,
 			}
 			meta, err := writeData(cmd, env, o.Out, nil, func(folder, name string) (dataset.Meta, error) {
 				o := o
+				o.CopiedTo = nameRemote(o.Out)
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
 				return importer.Import(cmd.Context(), o)
 			})
@@ -75,7 +76,7 @@ The same files and options always give the same bytes.`,
 	addLogFlags(cmd, &o, &sqlFile)
 	f := cmd.Flags()
 	addRequestFlags(cmd, &o)
-	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions)
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions, objection.LeakingFeature, objection.VanishedLabel)
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time; end trains on all of them, and last-day on all but the last 24 hours (default: half of the time up to --rank-until)")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
 	f.StringVar((*string)(&o.Split), "split", "time", "NAME: what is kept for evaluation: time (actions after --cut, and held-out users) or leave-one-out (each user's last two positives)")

@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/recommend"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
@@ -116,6 +117,7 @@ are compared on the impressions on which neither has trained.`,
 	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "rank with the terms, and choose their weights on the window before the cut")
 	addScoreFlag(cmd, &o.Score)
 	f.BoolVar(&o.CountAllUsers, "count-all-users", false, "let popularity, item-kNN and EASE count the held-out users' actions before the cut too, as the learned score does")
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.TrainedDays)
 	addCacheFlag(cmd, env)
 	cli.AddDeviceFlags(cmd, &o.Device)
 	cli.AddProgramsFlag(cmd, env.Opener)

@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/recspec"
@@ -28,12 +29,13 @@ func noError(t *testing.T, err error) {
 }
 
 // loadPages imports the clicks of some rows, with a table of impressions.
-func loadPages(t *testing.T, rows []pagelog.Row, shown string) (*dataset.Dataset, *Impressions) {
+func loadPages(t *testing.T, rows []pagelog.Row, shown string, waivers ...string) (*dataset.Dataset, *Impressions) {
 	t.Helper()
 	o := importer.Options{
 		Sources: []string{pagelog.Write(t, "log.csv", pagelog.FormatActions(rows))}, Out: t.TempDir(),
 		Requests: pagelog.Write(t, "shown.csv", shown), Labels: []string{"click"}, Numbers: []string{"price"}, Categories: []string{"device"},
 		Cut: pagelog.Date(3), RankCut: pagelog.Date(firstEvaluatedDay), RankUntil: pagelog.Date(pagelog.Days), Threads: 1,
+		Waivers: objection.OfFlags(waivers),
 	}
 	_, err := importer.Import(t.Context(), o)
 	noError(t, err)
@@ -135,7 +137,7 @@ func TestFindLeaks(t *testing.T) {
 		for i := range rows {
 			c.change(&rows[i])
 		}
-		_, p := loadPages(t, rows, pagelog.FormatImpressions(rows))
+		_, p := loadPages(t, rows, pagelog.FormatImpressions(rows), "leaking-feature:price", "leaking-feature:device")
 		if notes := p.FindLeaks(); len(notes) != min(len(c.want), 1) || !strings.HasPrefix(strings.Join(notes, ""), c.want) {
 			t.Errorf("%s: the notes are %q, want %q", name, notes, c.want)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/erasures"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
@@ -147,7 +148,10 @@ func TestForgottenRemovalsAreReported(t *testing.T) {
 	imported := writeSynthetic(t, 60)
 	removed := addToFolder(t, imported, importer.AddOptions{RetireItems: item, EraseUsers: writeText(t, "user000002")})
 	restored := addToFolder(t, removed, importer.AddOptions{RestoreItems: item})
+	ledger := erasures.Beside(imported, new(openFolder(t, imported).Meta()), nil).String()
+	noError(t, os.Remove(ledger)) // as if the next data set were in another folder
 	otherUser := addToFolder(t, imported, importer.AddOptions{RetireItems: item, EraseUsers: writeText(t, "user000003")})
+	noError(t, os.Remove(ledger))
 	for name, c := range map[string]struct {
 		from, to     string
 		items, users float64
