@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/app/open"
-	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -74,7 +74,7 @@ func OpenServed(ctx context.Context, stores open.Stores, url string) (l *importe
 }
 
 // useServed opens a served log for the time of a call, which gets nil if the URL is empty.
-func useServed(ctx context.Context, stores open.Stores, url string, data *dataset.Dataset, log *slog.Logger, use func(*served.Writer) error) error {
+func useServed(ctx context.Context, stores open.Stores, url string, e *edition, log *slog.Logger, use func(*served.Writer) error) error {
 	if url == "" {
 		return use(nil)
 	}
@@ -84,7 +84,8 @@ func useServed(ctx context.Context, stores open.Stores, url string, data *datase
 	}
 	defer place.Store.Close()
 	if place.Dir != "" {
-		err = makeServedFolders(place.Dir, data)
+		e.data.passModesTo(place.Store)
+		err = makeServedFolders(place.Dir, e)
 	}
 	var w *served.Writer
 	if err == nil {
@@ -96,10 +97,23 @@ func useServed(ctx context.Context, stores open.Stores, url string, data *datase
 	return errors.Join(use(w), open.WithStoreCode(w.Close()))
 }
 
-// makeServedFolders lets nobody into a new log who cannot read the data set.
-func makeServedFolders(dir string, data *dataset.Dataset) error {
+// makeServedFolders lets nobody into a new log who cannot read the data set. A data set on S3 has
+// no modes to go by, so its log is private. Folders that exist keep their modes.
+func makeServedFolders(dir string, e *edition) error {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	mode := e.data.modes.Dir()
+	if !open.IsLocal(e.places.data) {
+		mode = 0o700
+	}
 	for _, name := range []string{served.PagesDir, served.ActionsDir} {
-		if err := os.MkdirAll(filepath.Join(dir, name), 0o700); err != nil {
+		path := filepath.Join(dir, name)
+		err := os.Mkdir(path, mode)
+		if err == nil {
+			err = e.data.modes.Apply(path)
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}

@@ -101,7 +101,7 @@ func Serve(ctx context.Context, opener open.Opener, o ServeOptions, log *slog.Lo
 		// The lanes compute in C. A call of C occupies a processor of Go's scheduler for
 		// milliseconds, so the handlers of requests need processors of their own.
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + options.Device.Lanes())
-		return useServed(ctx, opener.Stores, o.Served, options.Data, log, func(w *served.Writer) error {
+		return useServed(ctx, opener.Stores, o.Served, e.current, log, func(w *served.Writer) error {
 			options.Served = w
 			return server.Serve(ctx, l, options, func() { ready(o.url) })
 		})
