@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,6 +43,34 @@ func ListRunFlags(cmd *cobra.Command) (flags []*pflag.Flag) {
 		}
 	})
 	return flags
+}
+
+// RunReplacer is the value of a flag in which Set cannot replace a run, such as a list.
+type RunReplacer interface {
+	ReplaceRuns(resolve func(run string) (url string, _ error)) error
+}
+
+// ReplaceRunFlags replaces each run in the flags of a command by its URL.
+func ReplaceRunFlags(cmd *cobra.Command, resolve func(run string) (url string, _ error)) (first error) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		named, isNamed := f.Value.(*namedValue)
+		if !isNamed || first != nil {
+			return
+		}
+		var err error
+		if replacer, ok := named.Value.(RunReplacer); ok {
+			err = replacer.ReplaceRuns(resolve)
+		} else if named.name == RunValue {
+			var url string
+			if url, err = resolve(f.Value.String()); err == nil {
+				err = f.Value.Set(url)
+			}
+		}
+		if err != nil {
+			first = fmt.Errorf("--%s %s: %w", f.Name, f.Value, err)
+		}
+	})
+	return first
 }
 
 // TakesRuns reports whether an argument or a flag of a command names a run.

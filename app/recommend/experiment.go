@@ -19,8 +19,8 @@ import (
 	"github.com/ringleader-dev/ringleader/recommender/experiment"
 )
 
-// noRanker is the run of an arm without a ranker.
-const noRanker = "none"
+// NoRanker is the run of an arm without a ranker.
+const NoRanker = "none"
 
 // readArms checks the flags of an experiment, and sets o.design and o.rankers.
 func (o *ServeOptions) readArms() (err error) {
@@ -38,8 +38,8 @@ func (o *ServeOptions) readArms() (err error) {
 	for _, arm := range o.Arms {
 		name, run, _ := strings.Cut(arm, "=")
 		if run == "" {
-			return fmt.Errorf("--arm %s: want NAME=RUN, or NAME=%s for an arm without a ranker", arm, noRanker)
-		} else if run == noRanker {
+			return fmt.Errorf("--arm %s: want NAME=RUN, or NAME=%s for an arm without a ranker", arm, NoRanker)
+		} else if run == NoRanker {
 			run = ""
 		}
 		names, o.rankers = append(names, name), append(o.rankers, run)

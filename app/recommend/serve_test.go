@@ -145,6 +145,10 @@ func TestServeRefusesFlags(t *testing.T) {
 		{"no model", func(o *ServeOptions) { o.Checkpoint = "" }, exitcode.Usage, "--checkpoint, --ranker: want a model that finds items"},
 		{"weights without a ranker", func(o *ServeOptions) { o.RankBy = "click" }, exitcode.Usage, "--rank-by click: want none without --ranker"},
 		{"data without requests", func(o *ServeOptions) { o.Ranker = run }, exitcode.Input, "it has no ranking requests"},
+		{"arms without an experiment", func(o *ServeOptions) { o.Arms = []string{"a=none"} }, exitcode.Usage, "want them with --experiment NAME"},
+		{"an arm without a run", func(o *ServeOptions) { o.Experiment, o.Arms = "e", []string{"a=none", "b"} }, exitcode.Usage, "--arm b: want NAME=RUN"},
+		{"a ranker beside arms", func(o *ServeOptions) { o.Experiment, o.Ranker = "e", run }, exitcode.Usage, "want none with --experiment"},
+		{"a log below a file", func(o *ServeOptions) { o.Served = short + "/pages" }, exitcode.Input, "--served"},
 		{"unknown placement", func(o *ServeOptions) { o.Placement = "gpu" }, exitcode.Usage, `--placement: placement is "gpu": want one of [device lookup projection mixed]`},
 		{"placement without a GPU", func(o *ServeOptions) { o.Placement = "mixed" }, exitcode.Usage, "allowed with a GPU"},
 		{"data with longer vectors", func(o *ServeOptions) { o.Data, o.TowersOnly = wideData(t), false }, exitcode.Input, "other item vectors"},
@@ -168,7 +172,7 @@ func TestReloadOtherData(t *testing.T) {
 	noError(t, err)
 	defer func() { noError(t, closeData()) }()
 	var notes strings.Builder
-	s := &modelSource{opener: opener, flag: "checkpoint", runURL: run, data: data, towersOnly: true, warn: &notes}
+	s := &modelSource{opener: opener, flag: "--checkpoint ", runURL: run, data: data, towersOnly: true, warn: &notes}
 	first, err := s.loadFirst(t.Context())
 	noError(t, err)
 	if notes.Len() > 0 {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -69,14 +68,8 @@ func prepareRuns(cmd *cobra.Command) {
 
 // replaceRuns replaces the runs in the flags and the arguments of a command.
 func replaceRuns(cmd *cobra.Command, args []string, resolve func(string) (string, error)) (_ []string, err error) {
-	for _, f := range cli.ListRunFlags(cmd) {
-		url, err := resolve(f.Value.String())
-		if err == nil {
-			err = f.Value.Set(url)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("--%s %s: %w", f.Name, f.Value, err)
-		}
+	if err := cli.ReplaceRunFlags(cmd, resolve); err != nil {
+		return nil, err
 	}
 	args = slices.Clone(args)
 	names := strings.Fields(cmd.Use)[1:]

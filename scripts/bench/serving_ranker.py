@@ -179,7 +179,6 @@ def measure_rows(binary: Path, folder: Path, has_features: bool, rounds: int) ->
     title = f"{shop.NUMBERS} numbers, {shop.CATEGORIES} categories" if has_features else "none"
     rows = []
     with start_server(binary, run, data) as time_requests:
-        # 1,000 candidates with all these features would exceed the size of a request.
         for candidates in (200,) if has_features else (200, 1000):
             bodies = encode_requests(candidates, has_features)
             peer = open_peer(run, data, candidates)

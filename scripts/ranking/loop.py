@@ -27,11 +27,11 @@ HISTORY_DAYS, LOGGED_DAYS, TEST_DAYS = 20, 4, 3
 CUSTOMERS, ITEMS, DEPARTMENTS, VISITS_OF_DAY, PAGE_SIZE = 3000, 200, 10, 3000, 8
 WINDOWS = "click=30m,buy=1d"
 BUYS_OF_CLICK = 0.3
-# The user vector, and the number of real-time actions that the ranker reads.
+# The settings of each arm's ranker.
 ARMS = {
-    "PinnerSage": ("pinnersage", 0),
-    "PinnerFormer": ("pinnerformer", 0),
-    "PinnerFormer+real-time": ("pinnerformer", 20),
+    "PinnerSage": ["user=pinnersage", "tower=none", "match=false"],
+    "PinnerFormer": ["user=pinnerformer", "tower=none", "match=false"],
+    "PinnerFormer+real-time": ["user=pinnerformer", "past=20"],
 }
 
 
@@ -174,10 +174,8 @@ def run_loop(binary: str, folder: Path) -> None:
     run(binary, "data", "add-vectors", folder / "shown", *vectors)
 
     flags += [folder / "data", "--experiment=simulated-shop"]
-    for arm, (user, past) in ARMS.items():
-        settings = [f"what.ranker.user={user}", f"what.ranker.past={past}"]
-        if not past:
-            settings += ["what.ranker.tower=none", "what.ranker.match=false"]
+    for arm, fields in ARMS.items():
+        settings = [f"what.ranker.{field}" for field in fields]
         train(binary, folder / "data", folder / arm, ["--task=rank"], *settings)
         flags.append(f"--arm={arm}={folder / arm}")
     expected = run_days(shop, range(begin, begin + TEST_DAYS), list(ARMS), binary, *flags)

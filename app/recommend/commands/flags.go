@@ -2,6 +2,7 @@ package commands
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -50,6 +51,42 @@ func (v onlyRanker) Set(run string) error {
 		return fmt.Errorf("--ranker is %s already: want one ranker; serve compares several with --experiment and --arm", *v.run)
 	}
 	*v.run = run
+	return nil
+}
+
+// ReplaceRuns implements cli.RunReplacer.
+func (v onlyRanker) ReplaceRuns(resolve func(string) (string, error)) error {
+	url, err := resolve(*v.run)
+	if err == nil {
+		*v.run = url
+	}
+	return err
+}
+
+// armList is the value of --arm, whose elements are NAME=RUN.
+type armList struct{ arms *[]string }
+
+func (v armList) String() string { return strings.Join(*v.arms, " ") }
+func (v armList) Type() string   { return "stringArray" }
+
+func (v armList) Set(arm string) error {
+	*v.arms = append(*v.arms, arm)
+	return nil
+}
+
+// ReplaceRuns implements cli.RunReplacer.
+func (v armList) ReplaceRuns(resolve func(string) (string, error)) error {
+	for i, arm := range *v.arms {
+		name, run, _ := strings.Cut(arm, "=")
+		if run == "" || run == recommend.NoRanker {
+			continue
+		}
+		url, err := resolve(run)
+		if err != nil {
+			return err
+		}
+		(*v.arms)[i] = name + "=" + url
+	}
 	return nil
 }
 

@@ -66,7 +66,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	addRankerFlags(cmd, &o)
 	f.StringVar(&o.Served, "served", "", "URL: log the answers and the posted actions as Parquet files in this folder or place on S3, which servers may share")
 	f.StringVar(&o.Experiment, "experiment", "", "NAME: assign each user to an --arm, by a hash of the user and this name")
-	f.StringArrayVar(&o.Arms, "arm", nil, "NAME=RUN: an arm with its ranker, or NAME=none for one without; the first arm is the control (repeatable)")
+	f.Var(armList{&o.Arms}, "arm", "NAME=RUN: an arm with its ranker, or NAME=none for one without; the first arm is the control (repeatable)")
 	f.StringSliceVar(&o.ArmShares, "arm-share", nil, "NAME=PERCENT,...: the share of the users that an arm gets; arms without one divide the rest equally")
 	f.StringVar(&o.Listen, "listen", "127.0.0.1:7700", "HOST:PORT: address of the server")
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions of --data up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
