@@ -106,11 +106,15 @@ func TestPartsOfLists(t *testing.T) {
 		t.Error("the parts differ from the whole")
 	}
 
+	former := o
+	former.Out = t.TempDir()
+	noError(t, os.WriteFile(filepath.Join(former.Out, "_lists.json"), []byte(`{"settings": {"as-of": "then"}}`), 0o600))
 	for want, change := range map[string]func(*RecommendOptions){
+		`whose as-of is "then"`:                    func(o *RecommendOptions) { *o = former },
 		`whose count is "3", not "4"`:              func(o *RecommendOptions) { o.Request.Count = 4 },
 		"whose as-of is":                           func(o *RecommendOptions) { o.Models.AsOf = "cut" },
 		"whose part-users is":                      func(o *RecommendOptions) { o.PartUsers = 80 },
-		"and no _lists.json":                       func(o *RecommendOptions) { o.Out = o.Models.Data },
+		"and no _lists.parquet":                    func(o *RecommendOptions) { o.Out = o.Models.Data },
 		"--count 1001: want 1 to 1000":             func(o *RecommendOptions) { o.Request.Count = 1001 },
 		`--skip-actions: skip_actions has "steal"`: func(o *RecommendOptions) { o.Request.SkipActions = []string{"steal"} },
 		"--clock moon":                             func(o *RecommendOptions) { o.Models.Clock = "moon" },

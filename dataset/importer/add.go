@@ -44,8 +44,8 @@ type AddOptions struct {
 	// DailyRequests is to Requests what DailyLogs is to Sources.
 	DailyRequests string
 
-	// Served has further impressions, up to the date Until. Windows define their labels, and the data
-	// set stores them.
+	// Served has further impressions, up to the date Until. Windows define their labels, and the
+	// data set stores them.
 	Served  *ServedLog
 	Windows []served.Window
 

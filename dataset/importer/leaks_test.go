@@ -50,6 +50,10 @@ func TestOnlyAFeatureThatDeterminesALabelGetsAnObjection(t *testing.T) {
 			r.Price = fmt.Sprint(1 + random.IntN(5) + map[bool]int{true: 30}[r.Click])
 		}, "Price"},
 		"the id of an order": {func(r *pagelog.Row) { r.Device = map[bool]string{true: r.Page + r.Item}[r.Click] }, "device"},
+		"a kind of item that always plays": {func(r *pagelog.Row) {
+			r.Click = strings.HasSuffix(r.Item, "1")
+			r.Device = map[bool]string{true: "video", false: "text"}[r.Click]
+		}, ""},
 		// The AUC is about 0.96, but only half of the videos are watched.
 		"a label that only videos can have": {func(r *pagelog.Row) {
 			r.Device = map[bool]string{true: "video", false: "text"}[r.Click || random.IntN(12) == 0]

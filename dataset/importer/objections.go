@@ -44,6 +44,9 @@ func checkLeaks(s *impressions.Outcome, old *dataset.Dataset, waivers objection.
 
 // adviseShift returns the remedy for late impressions.
 func (w *rankingWriter) adviseShift(late *impressions.LabelLeak) string {
+	if w.readServed != nil {
+		return "give the log's actions the times at which they happened, by the servers' clock; the option time can correct them"
+	}
 	shift := w.o.RequestShift - time.Duration(late.FindOffset(.99))*time.Second
 	return fmt.Sprintf("if the clocks differ, correct the log with --time, and otherwise move the requests in front of these actions with --request-shift=%v", shift)
 }

@@ -272,7 +272,9 @@ func (w *rankingWriter) report(s *impressions.Outcome) {
 func (w *rankingWriter) warnAboutLabels(s *impressions.Outcome) {
 	warn := func(format string, args ...any) { w.db.decide(w.o, "warning", format, args...) }
 	for l, n := range s.Positives {
-		if n == 0 && s.Known[l] > 0 {
+		if s.Known[l] == 0 && s.Training > 0 {
+			warn("the window of %s is still open for all training impressions, so a ranker of this data set cannot predict it", s.Ranking.Labels[l])
+		} else if n == 0 && s.Training > 0 {
 			warn("no training impression has the label %s, so a ranker cannot learn it; a label is a value above 0, or true", s.Ranking.Labels[l])
 		}
 	}

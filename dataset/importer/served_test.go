@@ -44,6 +44,8 @@ func dateOfShopDay(day int) string {
 type traffic struct {
 	pages       []*served.Page // in the order of the answers
 	posted, own []served.Action
+	// hasOneServer keeps the order of the answers, which two servers know only to the microsecond.
+	hasOneServer bool
 }
 
 // drawTraffic has few users and items, so that an action could belong to several pages.
@@ -53,7 +55,7 @@ func drawTraffic(seed uint64) (tr traffic) {
 		user := random.IntN(12)
 		p := &served.Page{
 			Request: fmt.Sprint("r", k), User: fmt.Sprint("c", user), Surface: "home", Experiment: "e", Shares: "a=50,b=50", Arm: []string{"a", "b"}[user%2],
-			TimeMS: startOfShopDay(firstServedDay) + int64(k)*servedDays*dayMS/400 + 1000*random.Int64N(600),
+			FailedRequests: 2, TimeMS: startOfShopDay(firstServedDay) + int64(k)*servedDays*dayMS/400 + 1000*random.Int64N(600),
 		}
 		price := served.Feature{IsList: true}
 		for _, item := range random.Perm(8)[:3] {
@@ -73,6 +75,8 @@ func drawTraffic(seed uint64) (tr traffic) {
 			continue
 		case 2:
 			p.Shares = ""
+		case 3:
+			p.Experiment, p.Shares = "", ""
 		}
 		for range random.IntN(3) {
 			w := servedWindows[random.IntN(2)]
@@ -101,8 +105,12 @@ func (tr traffic) writeLog(t *testing.T, dir string, fromMS, endMS int64) *impor
 		mustWork(t, err)
 	}
 	for _, p := range tr.pages {
+		server := servers[len(p.Request)%2]
+		if tr.hasOneServer {
+			server = servers[0]
+		}
 		if p := *p; p.TimeMS >= fromMS && p.TimeMS < endMS {
-			servers[len(p.Request)%2].AddPage(&p)
+			server.AddPage(&p)
 		}
 	}
 	for i, a := range tr.posted {
@@ -136,7 +144,10 @@ func (tr traffic) formatOwn(fromMS, endMS int64) string {
 func (tr traffic) judgeLabels(endMS int64) map[*served.Page][]string {
 	labels, isSeen := map[*served.Page][]string{}, map[string]bool{}
 	for _, p := range tr.pages {
-		if p.User != "" && p.TimeMS < endMS && !isSeen[p.Request] {
+		isPreview := p.Shares == "" && slices.ContainsFunc(tr.pages, func(other *served.Page) bool {
+			return other.User == p.User && other.Experiment == p.Experiment && other.Shares != "" && other.TimeMS/dayMS == p.TimeMS/dayMS
+		})
+		if p.User != "" && p.TimeMS < endMS && !isSeen[p.Request] && !isPreview {
 			isSeen[p.Request], labels[p] = true, make([]string, len(p.Items))
 		}
 	}
@@ -288,8 +299,35 @@ func TestServedNights(t *testing.T) {
 	}
 
 	o := servedOptions(log, lastDay)
+	o.Windows = []served.Window{{Label: "view", MS: dayMS}, {Label: "buy", MS: dayMS, Types: []string{"buy", "view"}}}
+	expectImpressions(t, "after other windows", withActions.mustAdd(t, "", o).mustAdd(t, "", servedOptions(log, lastDay)), want)
+
+	o = servedOptions(log, lastDay)
 	o.EraseUsers = put(t, "erased.txt", "c3\n")
 	expectImpressions(t, "with an erasure", withActions.mustAdd(t, "", o), slices.DeleteFunc(want, func(row string) bool { return strings.HasPrefix(row, "c3 ") }))
+}
+
+// TestServedAfterOwnImpressions: a shop has logged the same pages itself until it switches.
+func TestServedAfterOwnImpressions(t *testing.T) {
+	slowtest.Mark(t)
+	tr, switchMS, endMS := drawTraffic(4), startOfShopDay(firstServedDay+1), startOfShopDay(firstServedDay+2)
+	own, rows := "user,time,item,view,buy\n", int64(0)
+	for p := range tr.judgeLabels(endMS) {
+		for _, item := range p.Items {
+			if rows++; p.TimeMS < switchMS {
+				own += fmt.Sprintf("%s,%d,%s,0,0\n", p.User, p.TimeMS/1000, item)
+			}
+		}
+	}
+	var o importer.AddOptions
+	o.Requests, o.Labels = put(t, "shown.csv", own), []string{"view", "buy"}
+	s := importBeforeServing(t).mustAdd(t, "", o)
+	log := tr.writeLog(t, t.TempDir(), 0, endMS)
+	for night := range 2 {
+		if s = s.mustAdd(t, "", servedOptions(log, firstServedDay+1)); s.Meta().Ranking.Impressions != rows {
+			t.Errorf("night %d: %d impressions, want %d", night, s.Meta().Ranking.Impressions, rows)
+		}
+	}
 }
 
 func TestServedRefusals(t *testing.T) {
@@ -332,7 +370,7 @@ func countExperiment(t *testing.T, tr traffic, endMS int64) *served.ExperimentCo
 func TestCountExperiment(t *testing.T) {
 	slowtest.Mark(t)
 	tr, endMS := drawTraffic(3), startOfShopDay(firstServedDay+servedDays)
-	tr.own = nil
+	tr.own, tr.hasOneServer = nil, true
 	// The shares rise, with a time in which the servers differ, and in the end b gets all users.
 	for _, p := range tr.pages {
 		if k, _ := strconv.Atoi(p.Request[1:]); p.Shares != "" && (k < 50 || k < 60 && k%2 == 0) {
@@ -352,11 +390,12 @@ func TestCountExperiment(t *testing.T) {
 		}
 	}
 	type counts struct{ x, y [2]float64 }
-	users := map[[2]string]*counts{}
+	users, pages := map[[2]string]*counts{}, map[string]int64{}
 	for p, labels := range labelled {
 		if p.Shares != "a=50,b=50" || p.TimeMS < fromMS || p.TimeMS > untilMS {
 			continue
 		}
+		pages[p.Arm]++
 		u := cmp.Or(users[[2]string{p.Arm, p.User}], &counts{})
 		users[[2]string{p.Arm, p.User}] = u
 		for _, ofItem := range labels {
@@ -369,6 +408,7 @@ func TestCountExperiment(t *testing.T) {
 	want := map[string]*served.ArmCounts{"a": {Labels: make([]served.LabelSums, 2)}, "b": {Labels: make([]served.LabelSums, 2)}}
 	for key, u := range users {
 		want[key[0]].Users++
+		want[key[0]].Pages, want[key[0]].FailedRequests = pages[key[0]], 2*pages[key[0]]
 		for l, x := range u.x {
 			s, y := want[key[0]].Labels[l], u.y[l]
 			want[key[0]].Labels[l] = served.LabelSums{Users: s.Users + int64(min(y, 1)), X: s.X + x, Y: s.Y + y, XX: s.XX + x*x, YY: s.YY + y*y, XY: s.XY + x*y}

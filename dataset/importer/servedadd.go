@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -23,10 +24,11 @@ const servedName = "served.json"
 // servedRecord says what a data set has of a served log, so that a night reads only the pages whose
 // labels can still change.
 type servedRecord struct {
-	Windows []served.Window `json:"windows"` // in the order of the labels
-	EndMS   int64           `json:"end_ms"`  // windows have closed up to this time
-	// Files has a hash of the names of each date's files. Another one shows that a server has written
-	// a file late.
+	Windows []served.Window `json:"windows"`  // in the order of the labels
+	StartMS int64           `json:"start_ms"` // earlier pages are not added
+	EndMS   int64           `json:"end_ms"`   // windows have closed up to this time
+	// Files has a hash of the names of each date's files. Another one shows that a server has
+	// written a file late.
 	Files map[string]string `json:"files"`
 }
 
@@ -35,6 +37,7 @@ type servedReader struct {
 	*rankingWriter
 	log         *ServedLog
 	g           *growth
+	firstDay    string // see AddOptions
 	old, record servedRecord
 }
 
@@ -56,7 +59,7 @@ func (o *AddOptions) checkServed() error {
 
 // openServed chooses the windows. The first ones also name the labels of a data set without any.
 func (a *addition) openServed(ctx context.Context, w *rankingWriter, g *growth) (*servedReader, error) {
-	r := &servedReader{rankingWriter: w, log: a.Served, g: g}
+	r := &servedReader{rankingWriter: w, log: a.Served, g: g, firstDay: a.FirstDay}
 	if g.served != nil {
 		r.old = *g.served
 	}
@@ -103,10 +106,16 @@ func (r *servedReader) readPages(ctx context.Context) error {
 	for _, w := range windows {
 		r.source.WindowsMS = append(r.source.WindowsMS, w.MS)
 	}
-	// An action of the pages that are read may belong to an earlier page, and so may a request's id.
+	// An action of the pages that are read may belong to an earlier page, and so may a request's
+	// id.
 	fromMS := r.chooseStart(files)
 	contextMS := fromMS - max(findLongest(windows), dayMS)
-	if err := db.loadServed(ctx, r.log, files, contextMS, r.record.EndMS); err != nil {
+	var wanted []string
+	for _, f := range r.table.features {
+		wanted = append(wanted, strings.ToLower(f.name))
+	}
+	logged, err := db.loadServed(ctx, r.log, files, contextMS, r.record.EndMS, wanted)
+	if err != nil {
 		return err
 	}
 	types, err := r.loadOwnActions(ctx, fromMS-findLongest(windows))
@@ -116,7 +125,7 @@ func (r *servedReader) readPages(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	columns, err := r.listFeatureSQL(ctx)
+	columns, err := r.listFeatureSQL(ctx, logged)
 	if err != nil {
 		return err
 	}
@@ -148,7 +157,21 @@ func (r *servedReader) chooseStart(files []served.File) int64 {
 	for _, a := range r.g.pool.actions[r.g.lateActions:] {
 		changedMS = min(changedMS, a.timeMS)
 	}
-	return max(firstMS, changedMS-findLongest(slices.Concat(r.old.Windows, r.record.Windows)))
+	r.record.StartMS = r.old.StartMS
+	if r.firstDay != "" {
+		r.record.StartMS = startOfDate(r.firstDay)
+	} else if r.old.Windows == nil && r.table.oldLastMS >= firstMS {
+		// The shop's own impressions have the same pages under other ids.
+		r.record.StartMS = r.table.oldLastMS + 1
+		r.db.decide(r.o, "first day", "the served pages count after the data set's last impression, %s; --first-day sets another start", formatTime(r.table.oldLastMS))
+	}
+	if r.old.Windows != nil && !reflect.DeepEqual(r.old.Windows, r.record.Windows) {
+		r.source.ReplacesLabels, changedMS = true, firstMS
+		r.db.decide(r.o, "windows", "they have changed, so all pages that the log still has get new labels")
+	} else if r.record.StartMS < r.old.StartMS {
+		changedMS = firstMS
+	}
+	return max(firstMS, r.record.StartMS, changedMS-findLongest(r.record.Windows))
 }
 
 // loadOwnActions adds the actions of the new data set from a time on to the table acted. It returns
@@ -210,7 +233,7 @@ func (r *servedReader) labelsSQL() string {
 
 // listFeatureSQL decides which features the pages supply, and returns their columns, each after a
 // comma.
-func (r *servedReader) listFeatureSQL(ctx context.Context) (columns string, _ error) {
+func (r *servedReader) listFeatureSQL(ctx context.Context, logged []string) (columns string, _ error) {
 	t := &r.table
 	have, err := r.db.describeColumns(ctx, "page_rows")
 	if err != nil {
@@ -218,12 +241,9 @@ func (r *servedReader) listFeatureSQL(ctx context.Context) (columns string, _ er
 	}
 	t.usePosition(cmp.Or(t.position, dataset.PositionName))
 	unused := map[string]bool{}
-	for _, c := range have {
-		if name, isFeature := strings.CutPrefix(c.name, served.NumberPrefix); isFeature {
-			unused[name] = true
-		}
+	for _, name := range logged {
+		unused[name] = true
 	}
-	logged := slices.Sorted(maps.Keys(unused))
 	for i := range t.features {
 		f := &t.features[i]
 		name := strings.ToLower(f.name)
@@ -292,17 +312,23 @@ func (r *servedReader) readFeatureSQL(ctx context.Context, f *feature, number, t
 // reportPages accounts for every row from a time on.
 func (r *servedReader) reportPages(ctx context.Context, fromMS int64) error {
 	t := &r.table
-	var repeated, anonymous, lost int64
-	query := fmt.Sprintf(`SELECT count(*), count(*) FILTER (is_repeat), count(*) FILTER (a.u IS NULL AND NOT is_repeat), CAST(coalesce(sum(r.lost_rows), 0) AS BIGINT)
-		FROM page_rows r JOIN answers a USING (filename, received_us) WHERE a.t >= %d`, fromMS)
-	if err := r.db.queryRow(ctx, query, &t.read, &repeated, &anonymous, &lost); err != nil {
+	var repeated, anonymous, previews, lost, lastMS int64
+	query := fmt.Sprintf(`SELECT count(*), count(*) FILTER (is_repeat), count(*) FILTER (a.u IS NULL AND NOT is_repeat),
+		count(*) FILTER (is_preview AND NOT is_repeat), CAST(coalesce(sum(r.lost_rows), 0) AS BIGINT), coalesce(max(a.t), %[1]d)
+		FROM page_rows r JOIN answers a USING (file, received_us) WHERE a.t >= %[1]d`, fromMS)
+	if err := r.db.queryRow(ctx, query, &t.read, &repeated, &anonymous, &previews, &lost, &lastMS); err != nil {
 		return err
 	}
-	if repeated > 0 {
-		t.leftOut = append(t.leftOut, fmt.Sprint(repeated, " of repeated requests"))
+	for _, c := range []struct {
+		rows   int64
+		reason string
+	}{{repeated, "of repeated requests"}, {anonymous, "without a user"}, {previews, "of a named arm, for users who had an assigned one"}} {
+		if c.rows > 0 {
+			t.leftOut = append(t.leftOut, fmt.Sprint(c.rows, " ", c.reason))
+		}
 	}
-	if anonymous > 0 {
-		t.leftOut = append(t.leftOut, fmt.Sprint(anonymous, " without a user"))
+	if lastMS < r.record.EndMS-dayMS {
+		r.db.decide(r.o, "warning", "the served log has no page after %s, yet windows close as if all actions up to the option until were known", formatTime(lastMS))
 	}
 	r.db.decide(r.o, "served", "pages from %s to %s; the servers have dropped %d rows", formatTime(fromMS), formatTime(r.record.EndMS), lost)
 	for l, w := range r.record.Windows {

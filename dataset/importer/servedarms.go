@@ -40,7 +40,7 @@ func CountExperiment(ctx context.Context, o ExperimentOptions) (_ *served.Experi
 	}
 	defer func() { err = errors.Join(err, db.close()) }()
 	// An action at the beginning may belong to an earlier page.
-	err = db.loadServed(ctx, o.Log, files, o.FromMS-max(findLongest(o.Windows), dayMS), cmp.Or(o.EndMS, math.MaxInt64))
+	_, err = db.loadServed(ctx, o.Log, files, o.FromMS-max(findLongest(o.Windows), dayMS), cmp.Or(o.EndMS, math.MaxInt64), nil)
 	if errors.Is(err, errNoRows) {
 		return nil, fmt.Errorf("%s has no page in this time: want other values of from and until", o.Log.Store.URL())
 	} else if err != nil {
@@ -90,7 +90,7 @@ func (c *experimentCounter) choosePeriod(ctx context.Context) error {
 	var row served.Period
 	var pages, allPages, stretches, firstUS, lastUS int64
 	query := `SELECT shares, min(t), max(t), count(*), CAST(sum(count(*)) OVER same AS BIGINT), count(*) OVER same, min(received_us), max(received_us)
-		FROM (SELECT *, row_number() OVER (ORDER BY received_us, filename) - row_number() OVER (PARTITION BY shares ORDER BY received_us, filename) AS stretch
+		FROM (SELECT *, row_number() OVER (ORDER BY received_us, file) - row_number() OVER (PARTITION BY shares ORDER BY received_us, file) AS stretch
 			FROM answers a WHERE ` + c.assignedSQL() + `)
 		GROUP BY shares, stretch WINDOW same AS (PARTITION BY shares)
 		QUALIFY row_number() OVER (PARTITION BY shares ORDER BY count(*) DESC, max(received_us) DESC) = 1
@@ -162,8 +162,17 @@ func (c *experimentCounter) countArms(ctx context.Context) error {
 	c.Arms = map[string]*served.ArmCounts{}
 	query := fmt.Sprintf("SELECT arm, count(*)%s FROM (SELECT a.arm, a.u%s FROM %s WHERE %s AND a.shares = %s AND a.%s GROUP BY a.arm, a.u) GROUP BY arm",
 		ofArm, ofUser, labelledSQL, c.assignedSQL(), quoteText(c.Shares), c.periodSQL())
-	return c.db.queryRows(ctx, query, to, func() error {
+	err = c.db.queryRows(ctx, query, to, func() error {
 		c.Arms[arm] = &served.ArmCounts{Users: row.Users, Labels: slices.Clone(row.Labels)}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	query = fmt.Sprintf("SELECT arm, count(*), CAST(sum(failed_requests) AS BIGINT) FROM answers a WHERE %s AND shares = %s AND %s GROUP BY arm",
+		c.assignedSQL(), quoteText(c.Shares), c.periodSQL())
+	return c.db.queryRows(ctx, query, []any{&arm, &row.Pages, &row.FailedRequests}, func() error {
+		c.Arms[arm].Pages, c.Arms[arm].FailedRequests = row.Pages, row.FailedRequests
 		return nil
 	})
 }

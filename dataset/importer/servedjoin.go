@@ -1,15 +1,19 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset/served"
@@ -20,7 +24,7 @@ import (
 // This file joins the pages of a served log with actions, for a data set and for an experiment
 // alike. It creates these relations, whose ids u and i have one spelling for each whole number:
 //
-//	page_rows   the rows of the files of pages, with their filename
+//	page_rows   the rows of the files of pages, with a hash of the file's name
 //	answers     a row for each answer, whose rowid is the number of its page
 //	acted       (u, i, t, kind, request, is_posted)
 //	labelled    (page, i, l) with the bits of the labels that an item of a page has
@@ -39,28 +43,35 @@ func (l *ServedLog) listFiles(ctx context.Context) ([]served.File, error) {
 	return files, err
 }
 
-// readSQL returns a query for all rows of one table's files, or "" if it has none. Copies go into
-// the folder work.
-func (l *ServedLog) readSQL(ctx context.Context, files []served.File, dir, work string) (string, error) {
-	var paths []string
-	for k, f := range files {
-		if f.Dir != dir {
-			continue
-		}
-		path := filepath.Join(l.Dir, f.Name)
-		if l.Dir == "" {
-			progress.Report(ctx, "fetching the served log: files", k, len(files))
-			path = filepath.Join(work, "served", f.Name)
-			if err := l.copyFile(ctx, f.Name, path); err != nil {
-				return "", err
+// A server writes a file a minute, and DuckDB needs memory for each file of a query.
+const filesAtATime = 256
+
+// eachBatch calls use with queries for the rows of one table's files. Copies go into the folder
+// work.
+func (l *ServedLog) eachBatch(ctx context.Context, files []served.File, dir, work string, use func(from string) error) error {
+	files = slices.DeleteFunc(slices.Clone(files), func(f served.File) bool { return f.Dir != dir })
+	copies, done := filepath.Join(work, "served"), 0
+	for some := range slices.Chunk(files, filesAtATime) {
+		progress.Report(ctx, "reading the served log: files of "+dir, done, len(files))
+		done += len(some)
+		var paths []string
+		copying, copyCtx := errgroup.WithContext(ctx)
+		copying.SetLimit(copiesAtATime)
+		for _, f := range some {
+			path := filepath.Join(cmp.Or(l.Dir, copies), f.Name)
+			if paths = append(paths, quoteText(escapePattern(path))); l.Dir == "" {
+				copying.Go(func() error { return l.copyFile(copyCtx, f.Name, path) })
 			}
 		}
-		paths = append(paths, quoteText(escapePattern(path)))
+		err := copying.Wait()
+		if err == nil {
+			err = use("FROM read_parquet([" + strings.Join(paths, ", ") + "], union_by_name = true, filename = true, hive_partitioning = false)")
+		}
+		if err := errors.Join(err, os.RemoveAll(copies)); err != nil {
+			return err
+		}
 	}
-	if len(paths) == 0 {
-		return "", nil
-	}
-	return "FROM read_parquet([" + strings.Join(paths, ", ") + "], union_by_name = true, filename = true, hive_partitioning = false)", nil
+	return nil
 }
 
 func (l *ServedLog) copyFile(ctx context.Context, name, path string) error {
@@ -92,38 +103,69 @@ func startOfDate(date string) int64 {
 	return day.UnixMilli()
 }
 
-// loadServed creates page_rows, answers and acted with the rows from fromMS to before endMS. It
-// returns errNoRows if no file of pages has such a date.
-func (db *database) loadServed(ctx context.Context, log *ServedLog, files []served.File, fromMS, endMS int64) error {
+// loadServed creates page_rows, answers and acted with the rows from fromMS to before endMS. Of the
+// features, page_rows gets the wanted ones that the log has. It returns the names of all logged
+// features, or errNoRows if no file of pages has such a date.
+func (db *database) loadServed(ctx context.Context, log *ServedLog, files []served.File, fromMS, endMS int64, wanted []string) (logged []string, _ error) {
 	files = slices.DeleteFunc(slices.Clone(files), func(f served.File) bool {
 		return startOfDate(f.Date)+dayMS <= fromMS || startOfDate(f.Date) >= endMS
 	})
-	pages, err := log.readSQL(ctx, files, served.PagesDir, db.dir)
-	if err != nil {
-		return err
-	} else if pages == "" {
-		return errNoRows
+	if !slices.ContainsFunc(files, func(f served.File) bool { return f.Dir == served.PagesDir }) {
+		return nil, errNoRows
 	}
-	actions, err := log.readSQL(ctx, files, served.ActionsDir, db.dir)
-	if err != nil {
-		return err
-	}
-	inTime := fmt.Sprintf("time_ms >= %d AND time_ms < %d", fromMS, endMS)
-	// Of the answers to a repeated request, the first one counts: an earlier night may have added it.
-	err = db.exec(ctx, "CREATE VIEW page_rows AS "+pages,
-		`CREATE TABLE answers AS SELECT filename, received_us, `+wholeNumberSQL(`"user"`)+` AS u, time_ms AS t, request, experiment, shares, arm, lost_rows,
-			row_number() OVER (PARTITION BY u, request ORDER BY received_us, filename) > 1 AS is_repeat
-			FROM page_rows WHERE "position" = 1 AND `+inTime,
+	err := db.exec(ctx, `CREATE TABLE page_rows(file UBIGINT, received_us BIGINT, "user" VARCHAR, item VARCHAR, surface VARCHAR, "position" INTEGER,
+			time_ms BIGINT, request VARCHAR, experiment VARCHAR, shares VARCHAR, arm VARCHAR, lost_rows BIGINT, failed_requests BIGINT)`,
 		"CREATE TABLE acted(u VARCHAR, i VARCHAR, t BIGINT, kind VARCHAR, request VARCHAR, is_posted BOOLEAN, received_us BIGINT)")
-	if err != nil || actions == "" {
-		return err
+	if err != nil {
+		return nil, err
 	}
-	return db.exec(ctx, fmt.Sprintf("INSERT INTO acted SELECT %s, %s, time_ms, action, request, true, received_us %s WHERE %s",
-		wholeNumberSQL(`"user"`), wholeNumberSQL("item"), actions, inTime))
+	inTime, isLogged := fmt.Sprintf(" WHERE time_ms >= %d AND time_ms < %d", fromMS, endMS), map[string]bool{}
+	err = log.eachBatch(ctx, files, served.PagesDir, db.dir, func(from string) error {
+		have, err := db.describeColumns(ctx, "("+from+")")
+		if err != nil {
+			return err
+		}
+		var statements []string
+		columns := `hash(parse_filename(filename)) AS file, received_us, "user", item, surface, "position", time_ms, lost_rows, failed_requests`
+		// only answers needs them
+		for _, name := range []string{"request", "experiment", "shares", "arm"} {
+			columns += fmt.Sprintf(`, CASE WHEN "position" = 1 THEN %[1]s END AS %[1]s`, name)
+		}
+		for _, c := range have {
+			name, isFeature := strings.CutPrefix(c.name, served.NumberPrefix)
+			if isFeature {
+				isLogged[name] = true
+			} else {
+				name, isFeature = strings.CutPrefix(c.name, served.TextPrefix)
+			}
+			if isFeature && slices.Contains(wanted, name) {
+				columns += ", " + quoteName(c.name)
+				statements = append(statements, "ALTER TABLE page_rows ADD COLUMN IF NOT EXISTS "+quoteName(c.name)+" "+c.kind)
+			}
+		}
+		return db.exec(ctx, append(statements, "INSERT INTO page_rows BY NAME SELECT "+columns+" "+from+inTime)...)
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = log.eachBatch(ctx, files, served.ActionsDir, db.dir, func(from string) error {
+		return db.exec(ctx, "INSERT INTO acted SELECT "+wholeNumberSQL(`"user"`)+", "+wholeNumberSQL("item")+", time_ms, action, request, true, received_us "+from+inTime)
+	})
+	if err != nil {
+		return nil, err
+	}
+	// Of the answers to a repeated request, the first one counts: an earlier night may have added
+	// it. A user has one arm, so beside the pages of an assigned arm, those of a named one are
+	// previews.
+	return slices.Sorted(maps.Keys(isLogged)), db.exec(ctx, fmt.Sprintf(`CREATE TABLE answers AS
+		SELECT file, received_us, %s AS u, time_ms AS t, request, experiment, shares, arm, lost_rows, failed_requests,
+			row_number() OVER (PARTITION BY u, request ORDER BY received_us, file) > 1 AS is_repeat,
+			shares IS NULL AND count(shares) OVER (PARTITION BY u, experiment, time_ms // %d) > 0 AS is_preview
+		FROM page_rows WHERE "position" = 1`, wholeNumberSQL(`"user"`), dayMS))
 }
 
 // seenSQL joins each row r of a page that counts with its answer a.
-const seenSQL = "page_rows r JOIN answers a ON a.filename = r.filename AND a.received_us = r.received_us AND NOT a.is_repeat AND a.u IS NOT NULL"
+const seenSQL = "page_rows r JOIN answers a ON a.file = r.file AND a.received_us = r.received_us AND NOT a.is_repeat AND NOT a.is_preview AND a.u IS NOT NULL"
 
 // findTypes returns the action types that give a window's label, and a name that none of the known
 // types has. Names ignore case. The only type of a log without types gives the only label.
@@ -159,7 +201,8 @@ func (db *database) labelPages(ctx context.Context, windows []served.Window, typ
 		for _, name := range types[l] {
 			quoted = append(quoted, quoteText(name))
 		}
-		// A posted action is in the shop's own log too, where it lacks its request and has another time.
+		// A posted action is in the shop's own log too, where it lacks its request and has another
+		// time.
 		statements = append(statements, fmt.Sprintf(`INSERT INTO label_bits
 			SELECT coalesce(named.page, CASE WHEN x.t - last.t < %[1]d THEN last.page END), x.i, %[2]d
 			FROM (FROM acted own WHERE kind IN (%[3]s) AND (is_posted OR NOT EXISTS (

@@ -40,10 +40,10 @@ type featureSample struct {
 }
 
 type sampledRow struct {
-	user       uint64
-	labels     int32
-	numbers    []float32
-	categories []int32
+	user         uint64
+	item, labels int32
+	numbers      []float32
+	categories   []int32
 }
 
 func (s *featureSample) lacksUser(hash uint64) bool { return hash > math.MaxUint64>>s.halved }
@@ -56,7 +56,7 @@ func (s *featureSample) addUser(id string, shown []Impression) {
 		if width == 0 {
 			return
 		}
-		s.rows = append(s.rows, sampledRow{hash, x.Labels, slices.Clone(x.Numbers), slices.Clone(x.Categories)})
+		s.rows = append(s.rows, sampledRow{hash, x.Item, x.Labels, slices.Clone(x.Numbers), slices.Clone(x.Categories)})
 		for len(s.rows) > min(mostCompared, mostValues/width) {
 			s.halved++
 			s.rows = slices.DeleteFunc(s.rows, func(r sampledRow) bool { return s.lacksUser(r.user) })
@@ -81,11 +81,24 @@ func (s *featureSample) findGiveaways(source *Source) (found []Giveaway) {
 				}
 			}
 		}
-		if best.Explained >= leastExplained {
+		if best.Explained >= leastExplained && !s.describesItems(groups) {
 			found = append(found, best)
 		}
 	}
 	return found
+}
+
+// describesItems tells whether a feature has one value for each item, although most items are shown
+// again. It then cannot depend on what a user did.
+func (s *featureSample) describesItems(groups []int32) bool {
+	ofItem := map[int32]int32{}
+	for i, r := range s.rows {
+		if group, isKnown := ofItem[r.item]; isKnown && group != groups[i] {
+			return false
+		}
+		ofItem[r.item] = groups[i]
+	}
+	return 2*len(ofItem) <= len(s.rows)
 }
 
 // groupRows divides the rows by the value of feature f, and by whether it has one other than 0. The

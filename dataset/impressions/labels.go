@@ -20,7 +20,12 @@ func UnknownBit(label int) int32 { return 1 << (dataset.MaxLabels + label) }
 func IsUnknown(labels int32, label int) bool { return labels&UnknownBit(label) != 0 }
 
 // mergeLabels returns the labels that either of two rows of one impression has or knows.
-func mergeLabels(a, b int32) int32 { return (a|b)&setBits | a&b&^setBits }
+func (s *Source) mergeLabels(had, added int32) int32 {
+	if s.ReplacesLabels {
+		return added
+	}
+	return (had|added)&setBits | had&added&^setBits
+}
 
 // labelCounts has a number of impressions, then that of those with each label, and then that of
 // those for which each label is unknown.

@@ -50,6 +50,8 @@ type Source struct {
 	Labels []string
 	// WindowsMS is as in dataset.Archive.
 	WindowsMS []int64
+	// ReplacesLabels gives an impression that comes again its new labels, instead of adding them.
+	ReplacesLabels bool
 	// The columns begin with those of Old. Position is as in dataset.Archive.
 	Numbers, Categories []dataset.ArchiveColumn
 	Position            string

@@ -123,8 +123,8 @@ func (w *writer) mergeImpressions(id string, had, added []Impression) []Impressi
 		switch {
 		case n == 0 || kept[n-1].Item != x.Item || kept[n-1].TimeMS != x.TimeMS || kept[n-1].Key != x.Key:
 			kept = append(kept, x)
-		case mergeLabels(kept[n-1].Labels, x.Labels) != kept[n-1].Labels:
-			kept[n-1].Labels = mergeLabels(kept[n-1].Labels, x.Labels)
+		case w.mergeLabels(kept[n-1].Labels, x.Labels) != kept[n-1].Labels:
+			kept[n-1].Labels = w.mergeLabels(kept[n-1].Labels, x.Labels)
 			o.Relabelled++
 		default:
 			o.Repeated++

@@ -28,6 +28,8 @@ type ExperimentCounts struct {
 type ArmCounts struct {
 	Users  int64       // with a page
 	Labels []LabelSums // by window
+
+	Pages, FailedRequests int64
 }
 
 // LabelSums has sums over the users with a page whose window has closed. Of such pages, a user has

@@ -42,6 +42,10 @@ type Page struct {
 	Experiment, Shares, Arm string
 	Model, Ranker           string // digests of the states; empty without such a model
 
+	// FailedRequests counts the assigned requests of this arm that the server has accepted, and
+	// then failed to answer, since its last such page.
+	FailedRequests int64
+
 	Items    []string // in the order of the answer
 	Scores   []float64
 	Features []NamedFeature // each with one value, or with one for each item

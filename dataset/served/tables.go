@@ -89,6 +89,12 @@ func encodePages(pages []*Page) ([]byte, error) {
 		}
 	}
 	page := func(row int) *Page { return pages[pageOf[row]] }
+	inFirstRow := func(row int, count int64) int64 {
+		if placeOf[row] > 0 {
+			return 0
+		}
+		return count
+	}
 	fields := []table.Field{
 		table.OptionalTextField("request", func(i int) string { return page(i).Request }),
 		table.OptionalTextField("user", func(i int) string { return page(i).User }),
@@ -103,12 +109,8 @@ func encodePages(pages []*Page) ([]byte, error) {
 		table.OptionalTextField("model", func(i int) string { return page(i).Model }),
 		table.OptionalTextField("ranker", func(i int) string { return page(i).Ranker }),
 		table.Int64Field("received_us", func(i int) int64 { return page(i).receivedUS }),
-		table.Int64Field("lost_rows", func(i int) int64 {
-			if placeOf[i] > 0 {
-				return 0
-			}
-			return page(i).lostRows
-		}),
+		table.Int64Field("lost_rows", func(i int) int64 { return inFirstRow(i, page(i).lostRows) }),
+		table.Int64Field("failed_requests", func(i int) int64 { return inFirstRow(i, page(i).FailedRequests) }),
 	}
 	for name, byPage := range features {
 		value := func(row int) (float64, string) {

@@ -75,6 +75,8 @@ const (
 const (
 	// UnequalShares: chance cannot explain how many users an arm has.
 	UnequalShares Kind = "unequal-shares"
+	// FailedRequests: the requests of one arm have failed more often than the control's.
+	FailedRequests Kind = "failed-requests"
 	// LostRows: the servers have dropped a part of their log.
 	LostRows Kind = "lost-rows"
 )
@@ -84,7 +86,7 @@ const (
 var kinds = []Kind{
 	File, ForkEpochs, OtherHost, OtherImport, PartialModel, ExposedBackup,
 
-	UnequalShares, LostRows,
+	UnequalShares, FailedRequests, LostRows,
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,

@@ -116,7 +116,7 @@ func TestIntervals(t *testing.T) {
 	}
 	f := report(simulate(mustDesign(t, "planted", "old new", ""), random, 100_000, .1))
 	for _, l := range []*Lift{f.Lift, f.RateLift} {
-		if l.Verdict() != "better" || l.Interval[0] > .1 || l.Interval[1] < .1 {
+		if l.Verdict() != "higher" || l.Interval[0] > .1 || l.Interval[1] < .1 {
 			t.Errorf("a lift of 10 %% is reported as %v", l)
 		}
 	}
@@ -126,8 +126,12 @@ func TestObjections(t *testing.T) {
 	for reason, spoil := range map[string]func(*served.ExperimentCounts){
 		"where its share of 50 % would give": func(c *served.ExperimentCounts) { c.Arms["new"].Users = c.Arms["new"].Users * 3 / 4 },
 		"the arm old has":                    func(c *served.ExperimentCounts) { delete(c.Arms, "new") },
-		"could not write 20 of":              func(c *served.ExperimentCounts) { c.Rows, c.LostRows = 1000, 20 },
-		"from server to server":              func(c *served.ExperimentCounts) { c.Pages, c.InterruptedPages, c.Stretches = 9, 500, 200 },
+		"5.0 % of the requests of the arm new": func(c *served.ExperimentCounts) {
+			c.Arms["old"].Pages = 1000
+			c.Arms["new"].Pages, c.Arms["new"].FailedRequests = 950, 50
+		},
+		"could not write 20 of": func(c *served.ExperimentCounts) { c.Rows, c.LostRows = 1000, 20 },
+		"from server to server": func(c *served.ExperimentCounts) { c.Pages, c.InterruptedPages, c.Stretches = 9, 500, 200 },
 	} {
 		c := simulate(mustDesign(t, "e", "old new", ""), rand.New(rand.NewPCG(1, 2)), 2000, 0)
 		spoil(c)

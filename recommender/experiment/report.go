@@ -19,7 +19,8 @@ type Report struct {
 	Labels []LabelReport `json:"labels"`
 
 	OtherPeriods []served.Period `json:"other_periods,omitempty"`
-	// InterruptedPages have the same shares, but other shares have come between them and the period.
+	// InterruptedPages have the same shares, but other shares have come between them and the
+	// period.
 	InterruptedPages int64 `json:"interrupted_pages"`
 	UnassignedPages  int64 `json:"unassigned_pages"` // without a user, or with a named arm
 	RepeatedPages    int64 `json:"repeated_pages"`
@@ -50,8 +51,8 @@ type Figure struct {
 	Count       int64   `json:"count"` // of the impressions with the label
 	PerUser     float64 `json:"per_user"`
 	Rate        float64 `json:"rate"`
-	// The lifts are those of PerUser and of Rate over the control. They are nil for the control, and
-	// if either arm has too few labels.
+	// The lifts are those of PerUser and of Rate over the control. They are nil for the control,
+	// and if either arm has too few labels.
 	Lift     *Lift `json:"lift,omitempty"`
 	RateLift *Lift `json:"rate_lift,omitempty"`
 }
@@ -98,7 +99,7 @@ func NewReport(c *served.ExperimentCounts, windows []served.Window, waivers obje
 		}
 		r.Labels = append(r.Labels, label)
 	}
-	r.Waived = slices.Concat(findMixedShares(c), r.findUnequalShares(), findLoss(c))
+	r.Waived = slices.Concat(findMixedShares(c), r.findUnequalShares(), findFailures(d, counts), findLoss(c))
 	return r, waivers.Check(r.Waived...)
 }
 
@@ -164,6 +165,28 @@ func findMixedShares(c *served.ExperimentCounts) []objection.Objection {
 	return []objection.Objection{objection.UnequalShares.Object(
 		fmt.Sprintf("answers with other shares interrupt those with %s %d times, so users have changed their arm from server to server", c.Shares, c.Stretches-1),
 		"give all servers the same arms and shares, and choose the time since then with --from")}
+}
+
+// findFailures objects if the share of failed requests differs between an arm and the control, by
+// more than a percentage point and by more than chance explains.
+func findFailures(d *Design, counts []served.ArmCounts) []objection.Objection {
+	const leastDifference, leastDeviations = .01, 4
+	measure := func(c served.ArmCounts) (share, variance float64) {
+		all := float64(max(c.Pages+c.FailedRequests, 1))
+		share = float64(c.FailedRequests) / all
+		return share, share * (1 - share) / all
+	}
+	ofControl, controlVariance := measure(counts[0])
+	for i, c := range counts {
+		share, variance := measure(c)
+		if difference := math.Abs(share - ofControl); c.Pages > 0 && difference > max(leastDifference, leastDeviations*math.Sqrt(variance+controlVariance)) {
+			return []objection.Objection{objection.FailedRequests.Object(
+				fmt.Sprintf("%.1f %% of the requests of the arm %s have failed or timed out, against %.1f %% of the control's, and the log lacks what these users saw instead",
+					100*share, d.Arms[i].Name, 100*ofControl),
+				"give the servers more capacity or a longer --deadline, and choose the time since then with --from")}
+		}
+	}
+	return nil
 }
 
 // findLoss objects to a loss of more than one row in a hundred.

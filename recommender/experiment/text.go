@@ -20,13 +20,14 @@ func (l *Lift) String() string {
 	return fmt.Sprintf("%+.1f %% (%+.1f to %+.1f)", 100*l.Estimate, 100*l.Interval[0], 100*l.Interval[1])
 }
 
-// Verdict is better or worse if the whole interval says so, and otherwise unclear.
+// Verdict is higher or lower if the whole interval says so, and otherwise unclear. Higher is not
+// always better, since a label may count complaints.
 func (l *Lift) Verdict() string {
 	switch {
 	case l.Interval[0] > 0:
-		return "better"
+		return "higher"
 	case l.Interval[1] < 0:
-		return "worse"
+		return "lower"
 	}
 	return "unclear"
 }

@@ -1,6 +1,7 @@
 package serving
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -17,10 +18,13 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/parquetfile"
 )
 
-// Readers of a folder of Parquet files skip names that begin with an underscore.
+// Most readers of a folder of Parquet files skip names that begin with an underscore. Polars skips
+// only empty files, so the claim is a part of the table, without rows.
 const (
-	listsName   = "_lists.json" // listsClaim
-	successName = "_SUCCESS"    // empty, and written last, as Spark does
+	listsName       = "_lists.parquet" // has the listsClaim in its metadata, under claimKey
+	formerListsName = "_lists.json"    // the listsClaim of a folder from before 0.14
+	claimKey        = "ringleader.lists"
+	successName     = "_SUCCESS" // empty, and written last, as Spark does
 )
 
 // listGroupRows is the number of rows in a row group of lists.
@@ -142,26 +146,31 @@ func (o *ListOptions) claimFolder(ctx context.Context) (beganMS int64, _ error) 
 	if err != nil {
 		return 0, err
 	}
+	isFormer, err := o.hasFile(ctx, formerListsName)
+	if err != nil {
+		return 0, err
+	}
 	for _, f := range files {
-		if !isClaimed && !strings.HasPrefix(f.Name, ".") {
+		if !isClaimed && !isFormer && !strings.HasPrefix(f.Name, ".") {
 			return 0, fmt.Errorf("%s has the file %s, and no %s: %w", o.Out.URL(), f.Name, listsName, ErrOtherLists)
 		}
 	}
 	own := listsClaim{Settings: map[string]string{"part-users": fmt.Sprint(o.PartUsers)}, BeganMS: o.NowMS}
 	maps.Copy(own.Settings, o.Settings)
-	text, err := json.MarshalIndent(own, "", "  ")
+	name := formerListsName
+	if !isFormer {
+		name = listsName
+		if err := o.writeClaim(ctx, own); !errors.Is(err, checkpoints.ErrExist) {
+			return own.BeganMS, err
+		}
+	}
+	file, err := checkpoints.ReadObject(ctx, o.Out, name, maxManifest)
 	if err != nil {
 		return 0, err
 	}
-	if err := checkpoints.WriteObject(ctx, o.Out, listsName, text, true); !errors.Is(err, checkpoints.ErrExist) {
-		return own.BeganMS, err
-	}
-	if text, err = checkpoints.ReadObject(ctx, o.Out, listsName, maxManifest); err != nil {
-		return 0, err
-	}
-	var first listsClaim
-	if err := json.Unmarshal(text, &first); err != nil {
-		return 0, fmt.Errorf("%s/%s: %w; %w", o.Out.URL(), listsName, err, ErrOtherLists)
+	first, err := parseClaim(name, file)
+	if err != nil {
+		return 0, fmt.Errorf("%s/%s: %w; %w", o.Out.URL(), name, err, ErrOtherLists)
 	}
 	names := slices.AppendSeq(slices.Collect(maps.Keys(own.Settings)), maps.Keys(first.Settings))
 	for _, name := range slices.Sorted(slices.Values(names)) {
@@ -170,6 +179,32 @@ func (o *ListOptions) claimFolder(ctx context.Context) (beganMS int64, _ error) 
 		}
 	}
 	return first.BeganMS, nil
+}
+
+// writeClaim returns checkpoints.ErrExist if the folder has a claim.
+func (o *ListOptions) writeClaim(ctx context.Context, c listsClaim) error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	var file bytes.Buffer
+	if err := parquet.Write(&file, []ListRow{}, parquetfile.WriterOptions(parquet.KeyValueMetadata(claimKey, string(text)))...); err != nil {
+		return err
+	}
+	return checkpoints.WriteObject(ctx, o.Out, listsName, file.Bytes(), true)
+}
+
+func parseClaim(name string, file []byte) (c listsClaim, _ error) {
+	if name == listsName {
+		table, err := parquetfile.Open(bytes.NewReader(file), int64(len(file)))
+		if err != nil {
+			return c, err
+		}
+		text, _ := table.Lookup(claimKey)
+		file = []byte(text)
+	}
+	err := json.Unmarshal(file, &c)
+	return c, err
 }
 
 // writeFile writes file k, and adds it to a report. p is the progress before it.

@@ -7,6 +7,7 @@ Without --dry-run, the tables go to the manual.
 
 import argparse
 import contextlib
+import datetime
 import http.client
 import json
 import os
@@ -99,7 +100,13 @@ def measure_overload(binary: Path, run: Path, data: Path) -> list[list[str]]:
         capacity = send_load(0, 4)
         overload = send_load(round(OVERLOAD * capacity["answered_per_s"]), 1000)
     return [
-        [title, f"{x['answered_per_s']:.0f}", str(x["refused"]), str(x["failed"]), f"{x['p99_ms']:.0f}"]
+        [
+            title,
+            f"{x['answered_per_s']:.0f}",
+            str(x["refused"]),
+            str(x["failed"]),
+            f"{x['p99_ms']:.0f}",
+        ]
         for title, x in [("its capacity", capacity), (f"{OVERLOAD} times that", overload)]
     ]
 
@@ -118,8 +125,9 @@ def main() -> None:
             run = train_ranker(binary, data)
             rows.append(measure_log(binary, run, data, has_features, options.rounds))
         loads = measure_overload(binary, run, data)
+        version = shop.run_ringleader(binary, "version").split()[1]
         parts = [
-            page.describe_run(binary),
+            f"Measured on {datetime.date.today()}: {page.machine()}; Ringleader {version}.",
             page.format_table(["own features", "CPU ms", "with `--served`", "change"], rows),
             page.format_table(["load", "answers a second", "refused", "failed", "p99, ms"], loads),
             measure_memory(binary, run, data),

@@ -69,7 +69,9 @@ class Shop:
 
 
 def run(*command: object) -> str:
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True)
+    done = subprocess.run(
+        [str(word) for word in command], check=False, capture_output=True, text=True
+    )
     if done.returncode != 0:
         sys.exit(done.stderr)
     return done.stdout

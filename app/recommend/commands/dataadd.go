@@ -135,7 +135,7 @@ older data sets of the same import.`,
 	f.StringVar(&windows, "windows", "", windowsHelp+" (default: as stored)")
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time; end trains on all of them from now on, and last-day keeps the last 24 hours for the evaluation")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")
-	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs and --daily-requests (default: where DATA ends)")
+	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs, --daily-requests and --served (default: where DATA ends)")
 	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs, --daily-requests and --served (required with them)")
 	addCacheFlag(cmd, env)
 	cli.AddDeviceFlags(cmd, &device)

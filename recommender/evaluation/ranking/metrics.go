@@ -110,14 +110,16 @@ func (p *Impressions) CompareLosses(s, old *Scores) *paired.Comparison {
 			users = append(users, paired.User{})
 		}
 		u := &users[len(users)-1]
-		u.Weight++
+		weight := 0.0
 		for l := range labels {
 			if impressions.IsUnknown(bits, l) {
 				continue
 			}
+			weight = 1
 			u.New += crossEntropy(now[i*labels+l], bits>>l&1)
 			u.Old += crossEntropy(before[i*labels+l], bits>>l&1)
 		}
+		u.Weight += weight
 	}
-	return paired.Compare(paired.LogLoss, users)
+	return paired.Compare(paired.LogLoss, slices.DeleteFunc(users, func(u paired.User) bool { return u.Weight == 0 }))
 }

@@ -3,6 +3,7 @@
 package server
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
+	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
@@ -99,6 +101,7 @@ func TestIgnoredFeatures(t *testing.T) {
 		{"old", `"price": 1, "device": null, "Stock": [3]`, []string{"stock"}},
 		{"plain", `"price": 1`, []string{"price"}},
 		{"old", `"prize": 1, "device": "tv"`, nil},
+		{"plain", `"price": "n/a", "device": "tv"`, nil},
 		{"plain", `"prize": 1, "device": "tv"`, nil},
 	} {
 		w := send(s, "POST", "/v1/recommend", fmt.Sprintf(`{"user": "c1", "candidates": ["i1"], "arm": %q, "features": {%s}}`, c.arm, c.features), nil)
@@ -142,7 +145,8 @@ func TestTrainingReadsWhatWasServed(t *testing.T) {
 			if w := send(s, "POST", "/v1/actions", body, nil); w.Code != http.StatusOK {
 				t.Fatalf("status %d, %s", w.Code, w.Body)
 			}
-			noError(t, s.actions.Forget(t.Context(), [][32]byte{s.catalogue.hashUser(r.User)})) // or later requests would come after it
+			// A recent action would move the time of the user's next request.
+			noError(t, s.actions.Forget(t.Context(), [][32]byte{s.catalogue.hashUser(r.User)}))
 		} else {
 			list := func(values []float64) *servingpb.Feature {
 				return &servingpb.Feature{Value: &servingpb.Feature_Numbers{Numbers: &servingpb.NumberList{Values: values}}}
@@ -216,6 +220,43 @@ func listServedRows(t *testing.T, d *dataset.Dataset) map[string]string {
 		}
 	}
 	return rows
+}
+
+// TestLoggedFailuresAndSurfaces also serves a ranker that has seen no label.
+func TestLoggedFailuresAndSurfaces(t *testing.T) {
+	d := openFolder(t, importPages(t, 9))
+	s := serveArms(t, d, func(o *Options) {
+		var err error
+		o.Served, err = served.NewWriter(t.Context(), mem.New(), o.Log)
+		noError(t, err)
+	})
+	defer func() { noError(t, s.Served.Close()) }()
+	request := Request{User: "c1", Surface: "cart"}
+	for s.Experiment.Assign(request.User) == 2 {
+		request.User += "1"
+	}
+	request.Actions = []Action{}
+	gone, leave := context.WithCancel(t.Context())
+	leave()
+	if _, err := s.recommend(gone, &request); err == nil {
+		t.Fatal("a client that has left gets an answer")
+	}
+	for _, want := range []int64{1, 0} {
+		answer, err := s.recommend(t.Context(), &request)
+		noError(t, err)
+		if p := answer.page; p.FailedRequests != want || p.Surface != "cart" || !slices.Contains(answer.DefaultFeatures, "surface") {
+			t.Errorf("the page is %+v, with the defaults %q; want %d failed requests", p, answer.DefaultFeatures, want)
+		}
+	}
+
+	d.ForRanker().Meta().Ranking.Archive.WindowsMS = []int64{dayMS}
+	blind, e := *s.Rankers[0], *s.pool.Load().rankers[0].Packer.Encoding()
+	e.LabelRates = []float64{0}
+	blind.Trained = &dataset.RankerInputs{Encoding: &e}
+	_, err := s.startPool(t.Context(), s.catalogue, models{rankers: []*Model{nil, &blind, nil}})
+	if err == nil || !strings.Contains(err.Error(), "arm new: the ranker sorts by the label click, which none") {
+		t.Errorf("a ranker without labels: %v", err)
+	}
 }
 
 func TestPageChoices(t *testing.T) {

@@ -83,17 +83,23 @@ type encodedFeature struct {
 	isList  bool
 }
 
+// checkNumbers refuses a text in a feature that this ranker reads as a number.
+func (t *featureTable) checkNumbers(sent *served.NamedFeature) error {
+	f, isRead := t.indices[sent.Name]
+	for i := 0; isRead && f < len(t.encoding.Numbers) && i < len(sent.Texts); i++ {
+		if sent.Texts[i] != "" && math.IsNaN(sent.Numbers[i]) {
+			return badRequest("features.%s has the value %.100q: want a number below 3e38, or null for a missing one", t.all[f].Name, sent.Texts[i])
+		}
+	}
+	return nil
+}
+
 // encodeFeature reads the values of feature f.
-func (t *featureTable) encodeFeature(f int, sent *served.Feature) (*encodedFeature, error) {
+func (t *featureTable) encodeFeature(f int, sent *served.Feature) *encodedFeature {
 	e := &encodedFeature{isList: sent.IsList}
 	if f < len(t.encoding.Numbers) {
-		for i, text := range sent.Texts {
-			if text != "" && math.IsNaN(sent.Numbers[i]) {
-				return nil, badRequest("features.%s has the value %.100q: want a number below 3e38, or null for a missing one", t.all[f].Name, text)
-			}
-		}
 		e.numbers = sent.Numbers
-		return e, nil
+		return e
 	}
 	type value struct {
 		bits uint64
@@ -111,7 +117,7 @@ func (t *featureTable) encodeFeature(f int, sent *served.Feature) (*encodedFeatu
 		}
 		e.rows[i] = row
 	}
-	return e, nil
+	return e
 }
 
 // appendFeatures appends the features of a query's items to a page. Each value comes from the

@@ -40,6 +40,8 @@ func (s *server) recommend(ctx context.Context, r *Request) (*Response, error) {
 	answer, err := s.answerRequest(ctx, r)
 	if err == nil {
 		s.logPage(r, answer)
+	} else {
+		s.countFailure(r, err)
 	}
 	return answer, err
 }

@@ -53,8 +53,8 @@ func (s *server) answerTasks(lane int) {
 		case t := <-s.queue:
 			tasks = s.collectTasks(append(tasks[:0], t))
 		}
-		// The pool is chosen after the tasks, so it is never older than the one that has checked them,
-		// nor than that of an answer that their clients have had.
+		// The pool is chosen after the tasks, so it is never older than the one that has checked
+		// them, nor than that of an answer that their clients have had.
 		p := s.usePool()
 		w := p.workers[lane]
 		if tasks = slices.DeleteFunc(tasks, func(t *task) bool { return !w.adoptTask(t) }); len(tasks) > 0 {

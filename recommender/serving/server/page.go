@@ -43,7 +43,7 @@ func formatPercent(x float64) string {
 
 // page holds the data of the template. The address of a page has the whole choice of its reader:
 //
-//	?user=ID&visitor=1&add=ITEM&action=TYPE&new=1&surface=PLACE&arm=NAME&feature.NAME=VALUE&find=TEXT
+//	?user=ID&add=ITEM&action=TYPE&new=1&surface=PLACE&arm=NAME&feature.NAME=VALUE&find=TEXT
 type page struct {
 	choice
 	Data         string
@@ -74,7 +74,7 @@ type exampleUser struct {
 
 type pastAction struct {
 	Item, Text, Action, Time string
-	Remove                   string // link that removes the action; empty for actions of the data set
+	Remove                   string // link that removes an added action
 }
 
 type rankedItem struct {

@@ -143,18 +143,19 @@ func badRequest(format string, args ...any) error {
 
 // query is a checked request.
 type query struct {
-	user        int32            // number in the data set; -1: unknown
-	history     dataset.Sequence // oldest action first
-	count       int
-	allowed     []int32    // nil: all
-	candidates  bool       // rank all allowed items
-	hidden      []int32    // items that must not be recommended
-	blocked     bitset.Set // further such items, which all requests share
-	newOnly     bool       // hidden has all items of the history
-	surface     int32      // where items are shown
-	explain     bool
-	unknown     []string
-	lacksRecent bool // see Response.RecentActionsMissing
+	user          int32            // number in the data set; -1: unknown
+	history       dataset.Sequence // oldest action first
+	count         int
+	allowed       []int32    // nil: all
+	candidates    bool       // rank all allowed items
+	hidden        []int32    // items that must not be recommended
+	blocked       bitset.Set // further such items, which all requests share
+	newOnly       bool       // hidden has all items of the history
+	surface       int32      // where items are shown
+	hasNewSurface bool       // so a ranker reads the first one
+	explain       bool
+	unknown       []string
+	lacksRecent   bool // see Response.RecentActionsMissing
 
 	arm        int
 	isAssigned bool                  // chance has chosen the arm
@@ -306,10 +307,11 @@ func (q *query) listCandidates() (list []Recommendation) {
 	return list
 }
 
-// findSurface finds the place where the items will be shown. Only a ranker needs the place. The
-// served log takes any, as long as the data set has none.
+// findSurface finds the place where the items will be shown. Only a ranker needs the place. A
+// server that logs takes a new one too, or no ranker could ever learn it.
 func (c *catalogue) findSurface(q *query, surface string) (err error) {
-	if surface == "" && !c.ranks || c.logs && c.surfaces == nil && len(surface) <= maxID {
+	q.hasNewSurface = c.logs && surface != "" && len(surface) <= maxID && !slices.Contains(c.surfaces, spelling.FindName(surface, c.surfaces))
+	if surface == "" && !c.ranks || q.hasNewSurface {
 		return nil
 	}
 	if c.surfaces == nil {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -31,8 +32,13 @@ func (p *pool) readFeatures(q *query, r *Request) (err error) {
 	q.features = make([]*encodedFeature, len(table.all))
 	for i := range q.sent {
 		sent := &q.sent[i]
+		for _, r := range p.rankers { // see checkIgnored
+			if r != nil && sent.Texts != nil {
+				err = cmp.Or(err, r.features.checkNumbers(sent))
+			}
+		}
 		if f, isRead := table.indices[sent.Name]; isRead {
-			q.features[f], err = table.encodeFeature(f, &sent.Feature)
+			q.features[f] = table.encodeFeature(f, &sent.Feature)
 		} else if sent.Name != table.position {
 			q.ignored = append(q.ignored, sent.Name)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -44,8 +45,20 @@ func (s *server) logPage(r *Request, answer *Response) {
 	}
 	answer.Request = cmp.Or(r.Request, rand.Text())
 	if p := answer.page; p != nil {
-		p.Request = answer.Request
+		if p.Request = answer.Request; p.Shares != "" && len(p.Items) > 0 {
+			p.FailedRequests = s.failures[s.Experiment.Assign(r.User)].Swap(0)
+		}
 		s.Served.AddPage(p)
+	}
+}
+
+// countFailure counts a request that the server has failed, for the next page of its arm. The
+// report of the experiment can then tell whether one arm is answered less often.
+func (s *server) countFailure(r *Request, err error) {
+	refused, isRefused := errors.AsType[*refusal](err)
+	isClients := isRefused && (refused.status == http.StatusBadRequest || refused.status == http.StatusNotFound)
+	if s.Experiment != nil && r.Arm == "" && strings.TrimSpace(r.User) != "" && !isClients {
+		s.failures[s.Experiment.Assign(r.User)].Add(1)
 	}
 }
 
@@ -63,7 +76,7 @@ func (w *worker) describePage(t *task, answer *Response) *served.Page {
 	if q.isAssigned {
 		p.Shares = w.shares
 	}
-	if r.Surface != "" && w.surfaces != nil || len(w.surfaces) == 1 {
+	if !q.hasNewSurface && (r.Surface != "" || len(w.surfaces) == 1) {
 		p.Surface = w.surfaces[q.surface]
 	}
 	for i, item := range answer.Items {

@@ -161,7 +161,8 @@ type server struct {
 	pool      atomic.Pointer[pool]
 	blocked   atomic.Pointer[blockedList]
 	lanes     lanes
-	bodyBytes atomic.Int64 // of the requests that are being read or answered
+	failures  []atomic.Int64 // by arm, see countFailure
+	bodyBytes atomic.Int64   // of the requests that are being read or answered
 	// waiting has the newer models for which the device had too little memory, by their arm, or by
 	// finderSlot.
 	waiting map[int]*Model
@@ -220,6 +221,7 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 
 func newServer(ctx context.Context, o *Options) (_ *server, err error) {
 	s := &server{Options: o, stopping: ctx, queue: make(chan *task, o.Queue), now: time.Now, waiting: map[int]*Model{}}
+	s.failures = make([]atomic.Int64, len(o.Rankers))
 	if s.actions, err = openActions(ctx, o); err != nil {
 		return nil, err
 	}
