@@ -29,6 +29,8 @@ from .ownership import (
     find_calling_line,
     find_site,
     is_installed,
+    is_users_module,
+    read_variables,
 )
 from .shown import is_only_shown, may_catch_error
 
@@ -76,6 +78,13 @@ PARALLEL = ("strategies.parallel", "ParallelStrategy"), ("strategies.ddp", "DDPS
 # Functions of torch.distributed that need a group, but no values from its other processes.
 C10D = "torch.distributed.distributed_c10d"
 GROUPLESS = ("barrier", "get_rank", "get_world_size")
+# Those that do, and for which replicas.py stands in.
+SUMS = ("all_reduce", "reduce")
+REPLICATED = (
+    *(*SUMS, "broadcast", "broadcast_object_list", "gather", "gather_object"),
+    *("all_gather", "all_gather_into_tensor", "all_gather_object"),
+)
+SAMPLER = "torch/utils/data/distributed.py"  # DistributedSampler asks for its caller
 VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
 VARIABLE_READS = frozenset(f"the variable {name}" for name in VARIABLES)  # in World.asked
 RANK_VARIABLES = ("RANK", "LOCAL_RANK")
@@ -89,8 +98,11 @@ class World:
     examples: ClassVar[int] = 0  # of a step
     has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
     has_answered: ClassVar[bool] = False  # the user's code has got size from one of VARIABLES
+    # The size that answers_size has given, or 0. The code may remember it where size is hidden.
+    remembered: ClassVar[int] = 0
     asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
     ranks: ClassVar[set[str]] = set()  # the lines that have read the rank
+    sums: ClassVar[set[str]] = set()  # the lines that have reduced while size was hidden
     # The calls that have asked for other processes, by stack: a file to name, or "" for none.
     sites: ClassVar[dict[str, str]] = {}
     settled: ClassVar[set[str]] = set()  # the stacks that the preflight measures or names
@@ -155,7 +167,10 @@ def answers_size(line: SourceLine, name: str) -> bool:
     """
     if World.size < 2 or World.has_group or line.origin.package in SUPPLIERS:
         return False
-    return not is_only_shown(line, name) and needs_correction(WORLD_SIZE)
+    if is_only_shown(line, name) or not needs_correction(WORLD_SIZE):
+        return False
+    World.remembered = World.size
+    return True
 
 
 def record_read(line: SourceLine, name: str, what: str) -> None:
@@ -192,31 +207,55 @@ class WatchedStrategy(abc.ABCMeta):
 
 @functools.cache
 def answer_without_group(name: str) -> None:
-    """Lets a function of GROUPLESS answer for the first process, where it would end the program.
+    """Lets a function of torch.distributed answer for the first process, instead of failing.
 
     Under torchrun the trainer's library forms a group, so scripts call these without asking.
     """
     c10d = sys.modules[C10D]
+    plain = getattr(c10d, name)
 
-    @functools.wraps(getattr(c10d, name))
+    def answer(line: SourceLine, *arguments: object, **keywords: object) -> object:
+        size = World.size or World.remembered
+        if name == "get_rank":
+            record_read(line, name, "")
+            return 0
+        if name in GROUPLESS:
+            return size if name == "get_world_size" else None
+        from .replicas import call_alone
+
+        if World.size:
+            World.sites[find_site().stack] = line.origin.describe()
+        elif name in SUMS:
+            World.sums.add(line.describe())
+        return call_alone(name, inspect.signature(plain), size, *arguments, **keywords)
+
+    @functools.wraps(plain)
     def call(*arguments: object, **keywords: object) -> object:
+        if World.remembered and not World.size:  # in a validation, or after a script's training
+            line = find_calling_line()
+            if not line.origin.is_library():
+                return answer(line, *arguments, **keywords)
         sites = dict(World.sites)
         try:
             return getattr(c10d, name)(*arguments, **keywords)
         except (ValueError, RuntimeError):
             line = find_calling_line()
-            if line.origin.is_library() or c10d.is_initialized():
+            is_sampler = line.origin.path.endswith(SAMPLER) and World.remembered > 0
+            if (line.origin.is_library() and not is_sampler) or c10d.is_initialized():
                 raise
-            if World.size < 2 or may_catch_error():
+            has_answer = World.size > 1 and (name in GROUPLESS or World.remembered > 0)
+            if not is_sampler and (not has_answer or may_catch_error()):
                 World.sites[find_site().stack] = line.origin.describe()
                 raise
         World.sites = sites
-        if name == "get_rank":
-            record_read(line, name, "")
-            return 0
-        return World.size if name == "get_world_size" else None
+        if is_sampler:
+            return 0 if name == "get_rank" else World.size or 1
+        return answer(line, *arguments, **keywords)
 
     setattr(sys.modules["torch.distributed"], name, call)
+    for module in list(sys.modules.values()):  # the program may have imported it by name
+        if read_variables(module).get(name) is plain and is_users_module(module):
+            setattr(module, name, call)
 
 
 @functools.cache
@@ -285,7 +324,7 @@ def patch_libraries(_: object = None) -> None:
         watch_collectives(sys.modules[OPERATIONS])
     if groups := getattr(sys.modules.get(C10D), "_World", None):
         watch_group(groups)
-        for name in GROUPLESS:
+        for name in GROUPLESS + REPLICATED:
             answer_without_group(name)
 
 
@@ -355,6 +394,13 @@ def explain_site(file: str, processes: int) -> str:
     )
 
 
+def explain_sum(line: str, processes: int) -> str:
+    return (
+        f"trainer reduces in {line}, where each of its {processes} processes has all examples; a "
+        f"mean or a ratio of two sums is right, and a total is {processes} times too large"
+    )
+
+
 def explain_read(what: str, processes: int) -> str:
     note = (
         f"trainer reads {what}, which is that of one process, and not of {processes}; want "
@@ -405,6 +451,7 @@ def take_notes(processes: int) -> list[str]:
         "DistributedSampler"
         for line in sorted(World.ranks)
     ]
+    notes += [explain_sum(line, processes) for line in sorted(World.sums)]
     new = [text for text in World.notes + notes * (processes > 1) if text not in World.told]
     World.told.update(new)
     return new

@@ -14,6 +14,7 @@ from ...core.errors import Refused
 from ...core.patching import replace_attributes
 from ...core.seeds import keep_generators
 from ...torch.lazy_cuda import Deferral, watch_device
+from ...usercode.world import World
 from ..attributes.metrics import is_computed_empty, is_metric
 from ..attributes.placeholders import MissingBatch
 from ..early import EarlyChanges
@@ -105,7 +106,8 @@ class LightningLoop:
         """The CPU stands in for the GPU here, and a validation may have kernels only for that."""
         modes = [(layer, layer.training) for layer in self.module.modules()]
         try:
-            private.run_sanity_check(self.trainer)
+            with replace_attributes(World, sites={}):  # as in other validations
+                private.run_sanity_check(self.trainer)
         except Exception as error:
             if not Deferral.is_active or isinstance(error, Refused):
                 raise

@@ -1,0 +1,109 @@
+"""Code that guards its collectives with WORLD_SIZE trains, and computes what real processes do."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from test_lightning import BASE
+from trainerjobs import Run, inspect_source, list_notes
+
+torch = pytest.importorskip("torch")
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+TWO = {"shards": 2, "size": 4, "nproc": 2, "corrections": "world_size"}
+
+
+@pytest.fixture(autouse=True)
+def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+CALLS = """
+import json, torch
+def call_all(call, op):
+    found, new = [], lambda: torch.tensor([3, -2])
+    for kind in op.SUM, op.MAX, op.MIN, op.PRODUCT, op.BAND, op.BXOR:
+        call("all_reduce", x := new(), op=kind, async_op=True).wait()
+        found.append(x)
+    call("reduce", x := new(), 0)
+    call("broadcast", y := new(), src=0)
+    call("all_gather", parts := [0 * new(), 0 * new()], new())
+    call("all_gather_into_tensor", joined := torch.zeros(4, dtype=torch.int64), new())
+    call("all_gather_object", objects := [None, None], {"a": 1})
+    return [t.tolist() for t in (*found, x, y, *parts, joined)] + objects
+"""
+WITH_GLOO = """
+import sys, torch.distributed as dist
+dist.init_process_group("gloo", "file://" + sys.argv[1], rank=int(sys.argv[2]), world_size=2)
+print(json.dumps(call_all(lambda name, *a, **k: getattr(dist, name)(*a, **k), dist.ReduceOp)))
+"""
+
+
+def test_the_stand_ins_agree_with_two_real_processes(tmp_path: Path) -> None:
+    from ringleader_lane.usercode.replicas import STAND_INS, call_alone
+    from ringleader_lane.usercode.world import REPLICATED
+
+    def call(name: str, *arguments: object, **keywords: object) -> object:
+        signature = inspect.signature(getattr(torch.distributed, name))
+        return call_alone(name, signature, 2, *arguments, **keywords)
+
+    command = [sys.executable, "-c", CALLS + WITH_GLOO, str(tmp_path / "group")]
+    environment = os.environ | {"GLOO_SOCKET_IFNAME": "lo"}
+    with subprocess.Popen([*command, "1"], env=environment, stdout=subprocess.DEVNULL):
+        printed = subprocess.check_output([*command, "0"], env=environment, timeout=300)
+    exec(CALLS, defined := {})
+    real = json.loads(printed.splitlines()[-1])
+    assert defined["call_all"](call, torch.distributed.ReduceOp) == real
+    assert set(STAND_INS) == set(REPLICATED)
+
+
+def write_module(factor: str) -> str:
+    return f"""{BASE}
+    def setup(self, stage):
+        self.size = int(os.environ.get("WORLD_SIZE", 1))
+    def average(self, x):
+        x = x.detach().clone()
+        if self.size > 1:
+            all_reduce(x)
+        return x / self.size
+    def training_step(self, batch, index):
+        loss = super().training_step(batch, index)
+        self.log("mean", mean := self.average(loss))
+        return loss * {factor}
+    def validation_step(self, batch, index):
+        self.log("val_loss", self.average(F.cross_entropy(self.net(batch[0]), batch[1])))
+import os
+from torch.distributed import all_reduce
+loading.update(batch_size=4)"""
+
+
+def test_a_metric_that_is_averaged_over_the_processes() -> None:
+    assert not list_notes(write_module("1"), **TWO)
+    run, plain = Run(write_module("1"), **TWO), Run(BASE + "loading.update(batch_size=4)", **TWO)
+    assert run.weights.keys() == plain.weights.keys()
+    assert all((x == plain.weights[name]).all() for name, x in run.weights.items())
+    assert run.numbers["val_loss"] == plain.numbers["val_loss"]
+    assert "a total is 2 times too large" in run.notes
+
+
+def test_a_loss_that_depends_on_such_a_mean_gets_an_objection() -> None:
+    objections = inspect_source(write_module("mean"), **TWO)["objections"]
+    assert [objection["name"] for objection in objections] == ["gathered-loss"]
+
+
+def test_a_sampler_that_asks_the_group() -> None:
+    def write_source(sampler: str) -> str:
+        return f"""{BASE}
+def load():
+    import os
+    spread = {sampler} if int(os.environ.get("WORLD_SIZE", 1)) > 1 else None
+    return DataLoader(data, 4, sampler=spread), DataLoader(data, 5, sampler=spread)"""
+
+    asking, told = "DistributedSampler(data)", "DistributedSampler(data, 2, 0)"
+    assert Run(write_source(asking), **TWO).digest == Run(write_source(told), **TWO).digest
