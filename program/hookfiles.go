@@ -25,7 +25,7 @@ import (
 // keep theirs, and none removes what another is uploading.
 
 // hookPlaces are the folders of those outputs.
-var hookPlaces = []string{"output_dir", "log_dir"}
+var hookPlaces = []string{"output_dir", "log_dir", "logger"}
 
 // The folders in folders.own through which the files pass.
 const (

@@ -29,6 +29,20 @@ def fit_lightning() -> None:
     from lightning.pytorch.callbacks import ModelCheckpoint
     from lightning.pytorch.loggers import CSVLogger
 
+    class Writer:
+        def add_image(self, name: str, image: Any, *, step: int) -> None:
+            with open(out / "tracked.txt", "a") as file:
+                print(name, type(image).__name__, f"{image.item():.4f}", step, file=file)
+
+    class Logger(CSVLogger):
+        @property
+        def experiment(self) -> Any:
+            vars(super().experiment)["add_image"] = Writer().add_image
+            return super().experiment
+
+        def log_image(self, name: str, images: list[Any]) -> None:
+            Writer().add_image(name, images[0], step=-1)
+
     class Net(lightning.LightningModule):
         def __init__(self) -> None:
             super().__init__()
@@ -43,9 +57,18 @@ def fit_lightning() -> None:
         def on_train_epoch_end(self) -> None:
             write_files(str(self.trainer.log_dir), self.current_epoch, self.level)
             append_line(self.trainer.default_root_dir, "beside the logs")
+            logger: Any = self.logger
+            logger.experiment.add_image("epoch", self.level.detach(), step=self.global_step)
+            logger.log_image("list", [self.level.detach().numpy()])
+            pathlib.Path(logger.log_dir, "made", f"{logger.name}.txt").write_text("before fit")
+
+        def on_train_start(self) -> None:
+            self.writer = self.logger.experiment  # type: ignore[union-attr]
+            self.writer.add_image("start", self.level.detach(), step=0)
 
         def on_train_end(self) -> None:
             append_line(str(self.trainer.log_dir), "end")
+            self.writer.add_image("end", self.level.detach(), step=self.global_step)
 
         def configure_optimizers(self) -> torch.optim.Optimizer:
             return torch.optim.SGD(self.parameters(), lr=0.05)
@@ -56,12 +79,14 @@ def fit_lightning() -> None:
         ModelCheckpoint(out / "all", save_top_k=-1, every_n_epochs=2),
     ]
     loader = torch.utils.data.DataLoader[Any](list(EXAMPLES), 4)  # type: ignore[arg-type]
+    logger = Logger(out, "named", version=0)
+    pathlib.Path(logger.log_dir, "made").mkdir(parents=True, exist_ok=True)
     trainer = lightning.Trainer(
         accelerator="cpu",
         max_epochs=6,
         callbacks=savers,
         default_root_dir=out,
-        logger=CSVLogger(out),
+        logger=logger,
     )
     trainer.fit(Net(), loader, loader)
 

@@ -19,7 +19,9 @@ from ..core.errors import Refused
 from ..core.libraries import LIGHTNING, refuse_sharding
 from ..torch.lazy_cuda import answer_for_gpu, stay_on_host
 from ..torch.private import is_casting
-from ..trainers.attributes.folder import Folder
+from ..trainers.attributes.folder import Folder, mirror_folders
+from ..trainers.lightning.private import find_used_logs
+from ..usercode.paths import audit_events
 from ..usercode.world import World
 from .intercepting import NO_CALL, Call, Interception
 from .starting import Script, prepare_script
@@ -32,8 +34,11 @@ OFFLINE = {"WANDB_MODE": "disabled", "COMET_MODE": "disabled", "NEPTUNE_MODE": "
 STACK_BYTES = 64 << 20
 
 
-def keep_quiet(interception: Interception, scratch: str) -> None:
-    """Keeps a worker's copy of the script from its trackers and from its folder of outputs."""
+def keep_quiet(interception: Interception, scratch: str, replaced: list[str]) -> None:
+    """Keeps a worker's copy of the script from its trackers and from its folder of outputs.
+
+    replaced gets each output_dir of the script's.
+    """
     os.environ.update(OFFLINE, MLFLOW_TRACKING_URI=f"file:{scratch}/mlflow")
 
     def patch_arguments(module: ModuleType) -> None:
@@ -42,6 +47,7 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
 
         @functools.wraps(plain)
         def post_init(arguments: TrainingArguments) -> None:
+            replaced.extend(filter(None, [arguments.output_dir]))
             vars(arguments).update(output_dir=scratch, report_to="none", push_to_hub=False)
             plain(arguments)
 
@@ -93,7 +99,8 @@ def capture_call(
     os.makedirs(scratch, exist_ok=True)
     run_script = prepare_script(script, config)
     interception = Interception(park, nproc, may_use_gpu=False)
-    keep_quiet(interception, scratch)
+    replaced: list[str] = []
+    keep_quiet(interception, scratch, replaced)
     with interception.changes, answer_for_gpu():
         interception.install()
         # Only the main thread may set handlers, and the worker decides about signals anyway.
@@ -105,10 +112,22 @@ def capture_call(
     if isinstance(found, BaseException):
         refuse_sharding(found)
         raise found
-    if isinstance(found.parts[-1], dict):
-        found.parts[-1]["default_root_dir"] = scratch
-        Folder.logs = f"{scratch}-logs" if found.parts[-1]["logger"] else ""
-    else:
-        found.trainer.args.output_dir = scratch  # also if the script has assigned it
-    Folder.path, Folder.is_temporary = scratch, True
+    with audit_events(lambda *_: None):  # the job does not depend on these listings
+        redirect_outputs(found, scratch, replaced)
     return found.parts
+
+
+def redirect_outputs(call: Call, scratch: str, replaced: list[str]) -> None:
+    if isinstance(arguments := call.parts[-1], dict):
+        replaced = [arguments["default_root_dir"]]
+        arguments["default_root_dir"] = scratch
+        Folder.logs = f"{scratch}-logs" if arguments["logger"] else ""
+        Folder.calls = f"{scratch}-logger" if arguments["logger"] else ""
+        if own := find_used_logs(call.trainer):
+            mirror_folders(own, Folder.logs)
+    else:
+        replaced = [*replaced[-1:], call.trainer.args.output_dir]  # the script may have assigned it
+        call.trainer.args.output_dir = scratch
+    for own in replaced:
+        mirror_folders(str(own), scratch)
+    Folder.path, Folder.is_temporary = scratch, True

@@ -18,8 +18,9 @@ from ..core.libraries import LIGHTNING
 from ..core.patching import AfterImport, Patches, replace_attributes
 from ..torch.lazy_cuda import has_gpu
 from ..torch.private import unwrap_compiled
+from ..trainers.attributes.folder import Folder
 from ..trainers.lightning.checks import count_devices, list_values
-from ..trainers.lightning.private import find_last_checkpoint
+from ..trainers.lightning.private import find_last_checkpoint, read_logger_name
 from ..usercode.ownership import find_caller
 from ..usercode.world import PROPERTIES, UTILITIES, World, patch_libraries
 from .tuning import find_rate
@@ -200,6 +201,7 @@ def describe_fit(trainer: Any, bound: dict[str, Any]) -> Call:
     assigned = {n: getattr(trainer, n) for n in ASSIGNABLE if getattr(trainer, n) != first[n]}
     arguments = {**given, **assigned, "callbacks": list(trainer.callbacks)}
     arguments |= {"default_root_dir": trainer.default_root_dir, "logger": bool(trainer.loggers)}
+    Folder.logger_name = read_logger_name(trainer)
     data = [bound.get("train_dataloaders"), bound.get("val_dataloaders")]
     if bound.get("datamodule") is not None:
         data = [bound["datamodule"]]

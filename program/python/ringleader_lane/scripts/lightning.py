@@ -11,6 +11,7 @@ from ..core.patching import replace_attributes
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
 from ..trainers.lightning.checks import name_library_classes
+from ..trainers.lightning.loggercalls import list_calls, repeat_calls
 from ..trainers.lightning.saving import Schedule
 from .loading import Result, load_state, print_note
 from .savers import Saver
@@ -67,7 +68,7 @@ def finish_fit(
     progress = trainer.fit_loop.epoch_progress
     for counts in progress.total, progress.current:
         counts.processed = counts.completed = counts.ready
-    feed_loggers(adapter, trainer)
+    feed_loggers(adapter, trainer, result)
     # The job has called the hooks of the end, but with other folders and loggers.
     call_end_hooks(adapter, trainer, called)
     load_state(adapter, result, result.last)
@@ -160,8 +161,14 @@ def load_progress(
     private.write_gathered(trainer, {name: dict(values) for name, values in gathered.items()})
 
 
-def feed_loggers(adapter: LightningAdapter, trainer: pl.Trainer) -> None:
+def feed_loggers(adapter: LightningAdapter, trainer: pl.Trainer, result: Result) -> None:
     private.log_hyperparameters(adapter.library, trainer)
+    later, is_whole = list_calls(f"{result.outputs}/logger") if result.outputs else ([], True)
+    if not is_whole:
+        print_note("the job's record of what hooks gave the logger is damaged, so a part is lost")
+    for note in repeat_calls(trainer.logger, adapter.first_calls + later):
+        print_note(note)
+    adapter.own_logger = trainer.logger
     for logger in trainer.loggers:
         for step, metrics in adapter.history:
             logger.log_metrics(metrics, step)

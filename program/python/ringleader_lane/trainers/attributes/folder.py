@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import shutil
 from typing import ClassVar
 
 MARK = "\0folder"  # stands for the path in a state
+MAX_MIRRORED = 200  # folders
 
 
 class Folder:
     path: ClassVar[str] = ""  # empty: the program is no script
     logs: ClassVar[str] = ""  # stands for log_dir of Lightning's logger; empty: path does
+    calls: ClassVar[str] = ""  # see ../lightning/loggercalls.py; empty: they are not kept
+    logger_name: ClassVar[str] = ""  # with which hooks may name their files
     is_temporary: ClassVar[bool] = False
     saved: ClassVar[str] = ""  # see make_checkpoint
 
@@ -40,3 +44,17 @@ def open_logs(otherwise: str) -> str:
     if Folder.logs:
         os.makedirs(Folder.logs, exist_ok=True)
     return Folder.logs or otherwise
+
+
+def is_checkpoint(name: str) -> bool:
+    return name.startswith("checkpoint-") and name.removeprefix("checkpoint-").isdigit()
+
+
+def mirror_folders(own: str, temporary: str) -> None:
+    """Gives a temporary folder the subfolders of the script's own, which its hooks may expect."""
+    if os.path.realpath(own) in (os.path.realpath(temporary), os.getcwd()):
+        return
+    for at, folders, _ in itertools.islice(os.walk(own), MAX_MIRRORED):
+        folders[:] = sorted(name for name in folders if not is_checkpoint(name))
+        for name in folders[:MAX_MIRRORED]:
+            os.makedirs(os.path.join(temporary, os.path.relpath(at, own), name), exist_ok=True)

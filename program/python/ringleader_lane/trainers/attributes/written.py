@@ -12,7 +12,7 @@ import shutil
 from collections.abc import Iterator
 from typing import ClassVar
 
-from .folder import Folder
+from .folder import Folder, is_checkpoint
 
 TAIL = 4096  # bytes by which drop_writes tells an append from a new content
 
@@ -22,10 +22,12 @@ Stamp = tuple[int, int]  # the size of a file, and the time of its last change
 class Written:
     # What the loading has written. The script does that itself, in the user's folders.
     first: ClassVar[dict[str, Stamp]] = {}
+    is_loaded: ClassVar[bool] = False
 
 
 def list_places() -> dict[str, str]:
-    return {"output_dir": Folder.path, "log_dir": Folder.logs or Folder.path}
+    places = {"output_dir": Folder.path, "log_dir": Folder.logs or Folder.path}
+    return places | {"logger": Folder.calls} if Folder.calls else places
 
 
 def walk_files(folder: str) -> Iterator[str]:
@@ -34,10 +36,6 @@ def walk_files(folder: str) -> Iterator[str]:
         if at == Folder.path:
             folders[:] = [name for name in folders if not is_checkpoint(name)]
         yield from (os.path.join(at, name) for name in names)
-
-
-def is_checkpoint(name: str) -> bool:
-    return name.startswith("checkpoint-") and name.removeprefix("checkpoint-").isdigit()
 
 
 def stamp_files() -> dict[str, Stamp]:
@@ -49,7 +47,7 @@ def stamp_files() -> dict[str, Stamp]:
 
 
 def mark_loaded() -> None:
-    Written.first = stamp_files()
+    Written.first, Written.is_loaded = stamp_files(), True
 
 
 def offer_files(target: str) -> None:

@@ -19,6 +19,7 @@ from ..attributes.placeholders import name_hook
 from ..unsupported import list_overridden
 from . import private
 from .checks import count_devices, list_hooks, split_parts
+from .loggercalls import Call
 from .logs import Logged
 
 if TYPE_CHECKING:
@@ -55,6 +56,8 @@ class LightningBase(Adapter):
         self.processes = plan["nproc"] or count_devices(self.arguments)
         self.fixed: dict[str, object] = {}  # see read_fixed; empty before the training
         self.history: list[tuple[int, dict[str, float]]] = []  # what loggers would get, by step
+        self.first_calls: list[Call] = []  # of the logger, by the hooks that run while it loads
+        self.own_logger: object = None  # the script's, once it has got the job's calls
         overridden = set(list_overridden(self.network, library.LightningModule))
         # These hooks of the update need a state only if they change an attribute.
         self.watched = overridden & {"configure_gradient_clipping", "lr_scheduler_step"}

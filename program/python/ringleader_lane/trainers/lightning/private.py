@@ -250,6 +250,18 @@ def log_hyperparameters(library: ModuleType, trainer: pl.Trainer) -> None:
     import_part(library, "loggers.utilities")._log_hyperparams(trainer)
 
 
+def find_used_logs(trainer: pl.Trainer) -> str:
+    """Returns the logger's log_dir if it has been chosen, or "". Reading it would choose one."""
+    is_chosen = getattr(trainer.logger, "_version", None) is not None
+    return str(getattr(trainer.logger, "log_dir", "") or "") if is_chosen else ""
+
+
+def read_logger_name(trainer: pl.Trainer) -> str:
+    """Returns the name that a logger was given. Its property may ask a server."""
+    name = getattr(trainer.logger, "_name", "")
+    return name if isinstance(name, str) else ""
+
+
 # ModelCheckpoint.
 
 
