@@ -81,6 +81,17 @@ TRAINERS: dict[str, tuple[str, dict[str, int], str]] = {
         ONE,
         "early-change",
     ),
+    "a gradient that a hook clips in each accumulated batch": (
+        "    def on_after_backward(self):\n"
+        "        nn.utils.clip_grad_norm_(self.parameters(), 0.05)\n" + THIRDS,
+        ACCUMULATED,
+        "early-change",
+    ),
+    "a gradient that a hook masks as often": (
+        "    def on_after_backward(self):\n        self.net[0].weight.grad[0] = 0\n" + THIRDS,
+        ACCUMULATED,
+        "",
+    ),
     "an average that a hook updates as early": (
         write_step(BUFFER, "1")
         + "    def on_before_zero_grad(self, _):\n"

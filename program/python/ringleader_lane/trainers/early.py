@@ -6,6 +6,8 @@ import contextlib
 from collections.abc import Iterator
 from typing import Any
 
+import torch
+
 from ..core.objections import add_objection
 from ..torch.tensors import hash_tensors, list_tensors
 from .adapter import Adapter
@@ -61,11 +63,26 @@ class EarlyChanges:
     def watch_gradient(self) -> Iterator[None]:
         """Surrounds the hooks of a round that the step accumulates."""
 
-        def describe() -> list[int]:
-            found = [p.grad for p in self.adapter.network.parameters() if p.grad is not None]
-            return hash_tensors(found, self.adapter.find_device()) if self.hooks else []
+        def list_gradients() -> list[torch.Tensor]:
+            found = (p.grad for p in self.adapter.network.parameters() if self.hooks)
+            return [gradient for gradient in found if gradient is not None]
 
-        before = describe()
+        device = self.adapter.find_device()
+        before = hash_tensors(list_gradients(), device) if self.hooks else []
+        # A copy takes time and memory, so only the steps 1, 2, 4 and so on have one.
+        is_compared = (self.adapter.functions.step + 1).bit_count() == 1
+        copies = [(g, g.to("cpu", copy=True)) for g in list_gradients() if is_compared]
         yield
-        if describe() != before:
+        if not self.hooks or hash_tensors(list_gradients(), device) == before:
+            return
+        if any(has_new_values(old, new.cpu()) for new, old in copies):
+            remedy = "change the gradient in on_before_optimizer_step"
+            add_objection("early-change", "trainer", self.explain("the gradient"), remedy)
+        else:
             self.note("the gradient")
+
+
+def has_new_values(old: torch.Tensor, new: torch.Tensor) -> bool:
+    """Tells whether a change does more than mask. A masked sum is the sum of the masked terms."""
+    is_dense = old.layout == new.layout == torch.strided
+    return is_dense and bool(((new != old) & (new != 0) & old.isfinite()).any())
