@@ -85,13 +85,13 @@ func ReadFrozen(ctx context.Context, store Store, dir string) (*Frozen, error) {
 	return &Frozen{Constants: x.Constants, Aliases: x.Aliases, Outline: outline, Source: &ConstantSource{Read: read}}, nil
 }
 
-// StateDict is WholeModel with the entries that the model's state_dict() has in PyTorch. It also
-// returns the names of those entries that a checkpoint cannot give.
-func StateDict(ctx context.Context, store Store, dir string, st *State) (tensors []RawTensor, lacking []string, err error) {
+// StateDict is WholeModel with the entries that the model's state_dict() has in PyTorch, as far as
+// a checkpoint can give them: see ObjectToPartialModel.
+func StateDict(ctx context.Context, store Store, dir string, st *State) (tensors []RawTensor, err error) {
 	if tensors, err = WholeModel(ctx, store, dir, st); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	o, err := readOutline(ctx, store, dir)
 	tensors = slices.DeleteFunc(tensors, func(t RawTensor) bool { return slices.Contains(o.Renamed, t.Name) })
-	return append(tensors, o.Extra...), o.Lacking, err
+	return append(tensors, o.Extra...), err
 }

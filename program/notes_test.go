@@ -120,10 +120,13 @@ def update(model, parts):
 		p, err := s.open(t, o)
 		noError(t, err)
 		f, store, dir := storeState(t, newTrainer(t, p, 1).finish(t))
-		tensors, lacking, err := checkpoints.StateDict(t.Context(), store, dir, f.State)
+		tensors, err := checkpoints.StateDict(t.Context(), store, dir, f.State)
+		noError(t, err)
+		lacking, err := checkpoints.ObjectToPartialModel(t.Context(), store, dir, f.State.Own != nil)
 		noError(t, err)
 		if got := namesOf(tensors); !slices.Equal(got, []string{"2.weight", "0.weight", "2._extra_state"}) ||
-			!slices.Equal(lacking, []string{"1._extra_state"}) || !bytes.Equal(tensors[2].Data, littleendian.Bytes([]float32{count})) {
+			len(lacking) != 1 || !strings.Contains(lacking[0].Reason, `lacks 1 entries of state_dict(), first "1._extra_state"`) ||
+			!bytes.Equal(tensors[2].Data, littleendian.Bytes([]float32{count})) {
 			t.Fatalf("%s: tensors %v, and %q are lacking", name, tensors, lacking)
 		}
 		var file, download bytes.Buffer

@@ -22,7 +22,9 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -79,6 +81,9 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 	} else if err != nil {
 		return err
 	}
+	if err := checkWholeModel(w, r, store, dir, j, model.Manifest.Step > 0); err != nil {
+		return err
+	}
 	h := w.Header()
 	name := fmt.Sprintf("%s-step-%d.safetensors", j.Id, model.Manifest.Step)
 	h.Set("Content-Type", "application/octet-stream")
@@ -93,6 +98,26 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 		g.Log.Warn("a download of weights was cut off", "job", j.Id, "error", err)
 	}
 	abortAnswer(err)
+	return nil
+}
+
+// checkWholeModel objects to a download that would lack entries of the model, as an export does.
+func checkWholeModel(w http.ResponseWriter, r *http.Request, store checkpoints.Store, dir string, j *rpcpb.JobInfo, isTrained bool) error {
+	waivers := objection.OfQuery(r.URL.Query()["waive"])
+	if err := waivers.CheckNames(objection.PartialModel); err != nil {
+		return refuseValue("waive", r.URL.Query().Get("waive"), string(objection.PartialModel))
+	}
+	spec, _ := job.FromCanonical(j.Spec) // an archived job may have none
+	found, err := checkpoints.ObjectToPartialModel(r.Context(), store, dir, isTrained && spec.What.HasOwnOptimizer())
+	if err != nil {
+		return err
+	}
+	if err := waivers.Check(found...); err != nil {
+		return &problem{Status: http.StatusConflict, Detail: err.Error(), Objections: found}
+	}
+	for _, note := range waivers.NoteUnneeded(found, objection.PartialModel) {
+		w.Header().Add(warningHeader, note)
+	}
 	return nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -29,6 +30,8 @@ type problem struct {
 	Value   string       `json:"value,omitempty"`
 	Allowed string       `json:"allowed,omitempty"`
 	Errors  []fieldError `json:"errors,omitempty"`
+	// Objections have stopped the request, and Detail says how to waive them.
+	Objections []objection.Objection `json:"objections,omitempty"`
 }
 
 type fieldError struct {

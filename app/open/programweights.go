@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"path/filepath"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/training"
@@ -37,33 +37,18 @@ func (s Stores) ReadWholeModel(ctx context.Context, c *Checkpoint) ([]checkpoint
 	return tensors, WithStoreCode(err)
 }
 
-// ReadStateDict is ReadWholeModel for an export: see checkpoints.StateDict.
-func (s Stores) ReadStateDict(ctx context.Context, c *Checkpoint) (tensors []checkpoints.RawTensor, lacking []string, err error) {
+// ReadStateDict is ReadWholeModel for an export: see checkpoints.StateDict. It also returns the
+// objections to a file with these tensors.
+func (s Stores) ReadStateDict(ctx context.Context, c *Checkpoint) (tensors []checkpoints.RawTensor, found []objection.Objection, err error) {
 	store, dir, err := s.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer store.Close()
-	tensors, lacking, err = checkpoints.StateDict(ctx, store, dir, c.State)
-	return tensors, lacking, WithStoreCode(err)
-}
-
-// LacksOutline reports whether a loaded checkpoint has lost its outline, as in a partial copy. Each
-// version that writes origins also writes the outline of a program with its own optimizer.
-func (s Stores) LacksOutline(ctx context.Context, c *Checkpoint) bool {
-	if c.State.Own == nil || c.State.Step == 0 {
-		return false
+	if tensors, err = checkpoints.StateDict(ctx, store, dir, c.State); err == nil {
+		found, err = checkpoints.ObjectToPartialModel(ctx, store, dir, c.State.Own != nil && c.State.Step > 0)
 	}
-	store, dir, err := s.reopenCheckpoint(ctx, c)
-	if err != nil {
-		return false
-	}
-	defer store.Close()
-	if _, err = store.Stat(ctx, path.Join(dir, checkpoints.OutlineName)); !errors.Is(err, checkpoints.ErrNotExist) {
-		return false
-	}
-	_, err = store.Stat(ctx, path.Join(dir, checkpoints.OriginName))
-	return err == nil
+	return tensors, found, WithStoreCode(err)
 }
 
 // ExportProgram calls the function export of the program of a checkpoint, which has its job.

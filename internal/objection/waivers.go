@@ -2,6 +2,7 @@ package objection
 
 import (
 	"fmt"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,15 +13,17 @@ import (
 
 // The places at which a user writes waivers.
 const (
-	jobField = "what.program.waive"
-	flagName = "--waive"
+	jobField  = "what.program.waive"
+	flagName  = "--waive"
+	queryName = "waive"
 )
 
 // Waivers are the names of the objections that a user has accepted. The zero value is that of a
 // command without --waive.
 type Waivers struct {
-	names   []string
-	isOfJob bool
+	names     []string
+	isOfJob   bool
+	isOfQuery bool
 }
 
 // OfJob returns the waivers of what.program.waive.
@@ -29,6 +32,9 @@ func OfJob(names []string) Waivers { return Waivers{names: names, isOfJob: true}
 // OfFlags returns the waivers of a command's --waive.
 func OfFlags(names []string) Waivers { return Waivers{names: names} }
 
+// OfQuery returns the waivers of the parameter waive in a URL.
+func OfQuery(names []string) Waivers { return Waivers{names: names, isOfQuery: true} }
+
 // Has tells whether the objection with a name is waived.
 func (w Waivers) Has(name string) bool { return slices.Contains(w.names, name) }
 
@@ -36,7 +42,8 @@ func (w Waivers) Has(name string) bool { return slices.Contains(w.names, name) }
 // several with the same name, it keeps the first.
 func (w Waivers) Check(found ...Objection) error {
 	var left []Objection
-	all := Waivers{slices.Clone(w.names), w.isOfJob}
+	all := w
+	all.names = slices.Clone(w.names)
 	for _, o := range found {
 		if !all.Has(o.Name) {
 			left, all.names = append(left, o), append(all.names, o.Name)
@@ -88,8 +95,11 @@ func (w Waivers) NoteUnneeded(found []Objection, checked ...Kind) (notes []strin
 }
 
 func (w Waivers) nameOption() string {
-	if w.isOfJob {
+	switch {
+	case w.isOfJob:
 		return jobField
+	case w.isOfQuery:
+		return queryName
 	}
 	return flagName
 }
@@ -97,8 +107,12 @@ func (w Waivers) nameOption() string {
 // plainInYAML matches the names that need no quotes in a list of YAML.
 var plainInYAML = regexp.MustCompile(`^\w([\w./:-]*\w)?$`)
 
-// String returns the waivers as the user writes them: as a line of a job file, or as flags.
+// String returns the waivers as the user writes them: as a line of a job file, as flags, or as
+// parameters of a URL.
 func (w Waivers) String() string {
+	if w.isOfQuery {
+		return "add " + url.Values{queryName: w.names}.Encode() + " to the query"
+	}
 	var words []string
 	for _, name := range w.names {
 		switch {
