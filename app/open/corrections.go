@@ -39,6 +39,25 @@ func (h History) ChooseCorrections(ctx context.Context, stores Stores, p job.Pro
 	return chosen, nil
 }
 
+// FindHost returns the what.program.host of the run that a program may continue: the one that it
+// resumes, or else one with the same text in h.Predecessors or in others. The runs may be empty or
+// missing.
+func (h History) FindHost(ctx context.Context, stores Stores, p job.Program, resumed string, others ...string) (host string, found bool, _ error) {
+	for _, run := range append([]string{resumed}, others...) {
+		if run == "" {
+			continue
+		}
+		was, err := h.readEarlierJob(ctx, stores, run)
+		if err != nil || was.HasProgram() && (run == resumed || was.Program.Source == p.Source) {
+			return was.Program.Host, err == nil, err
+		}
+	}
+	if i := slices.IndexFunc(h.Predecessors, func(was job.What) bool { return was.Program.Source == p.Source }); i >= 0 {
+		return h.Predecessors[i].Program.Host, true, nil
+	}
+	return "", false, nil
+}
+
 // listJobs returns the jobs of the runs in the directory and in the store.
 func (s *situation) listJobs() (jobs []job.What) {
 	if s.Attempt != nil {

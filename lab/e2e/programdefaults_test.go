@@ -142,3 +142,14 @@ print(f"level {net.level.item():.4f}")
 	}
 	expectSuccess(t, "level "+levelAfter(6), append(r.flags, "--set", "what.program.waive=[hook-checkpoint]", script)...)
 }
+
+// TestScriptOnCPUsIsNotPortable: the machine has a GPU, so the script first starts as for that.
+func TestScriptOnCPUsIsNotPortable(t *testing.T) {
+	slowtest.Mark(t)
+	needAllScripts(t)
+	r := newScriptRun(t, pythontest.Torch(t))
+	_, said, err := runProgramWith(t, []string{"CUDA_VISIBLE_DEVICES=0"}, append(r.flags, "testdata/saving_script.py", "lightning", r.out)...)
+	if err != nil || strings.Contains(readFile(t, filepath.Join(r.dir, "job.yaml")), "portable") {
+		t.Errorf("%v; want a job without what.program.host:\n%s", err, said)
+	}
+}

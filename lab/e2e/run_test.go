@@ -252,8 +252,8 @@ func TestScriptsOnTheStrictDevice(t *testing.T) {
 	r = newScriptRun(t, device.Python, "--nproc", "2", "--workers", "1")
 	mustRun(t, r.lightning()...)
 	r.checkResult(t, lightningResult)
-	if text := readFile(t, filepath.Join(r.dir, "job.yaml")); !strings.Contains(text, "device: cuda") {
-		t.Errorf("the job is not for GPUs:\n%s", text)
+	if text := readFile(t, filepath.Join(r.dir, "job.yaml")); !containsAll(text, []string{"device: cuda", "host: portable"}) {
+		t.Errorf("the job is not for GPUs on any host:\n%s", text)
 	}
 	r = newScriptRun(t, device.Python, "--nproc", "2", "--workers", "1")
 	expectFailure(t, exitcode.Failed, "changes the training examples", r.lightning("--shift")...)
