@@ -86,7 +86,7 @@ func (w What) Decisive() What {
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
 	w.Program.Stream, w.Program.Columns, w.Program.ShuffleBlock = p.Stream, p.Columns, p.ShuffleBlock
 	w.Program.Sparse, w.Program.Joint, w.Program.Env, w.Program.ForkRate = p.Sparse, p.Joint, p.Env, p.ForkRate
-	w.Program.Processes, w.Program.Script = p.Processes, p.Script
+	w.Program.Processes, w.Program.Script, w.Program.FirstEpoch = p.Processes, p.Script, p.FirstEpoch
 	if p.Host != HostISA {
 		w.Program.Host = p.Host
 	}

@@ -38,9 +38,6 @@ const movedWords = "the program runs in the working directory "
 const returnedNote = movedWords + "in which it was started, because it lacks a permission in the folder " +
 	"that has its data. Check that it reads the same files in both."
 
-// NamesDirectory reports whether a note is about the choice of a program's working directory.
-func NamesDirectory(note string) bool { return strings.HasPrefix(note, movedWords) }
-
 // lacksPermission reports whether a program has failed as in a folder that it may not write.
 func lacksPermission(err error) bool {
 	text := err.Error()
@@ -103,7 +100,7 @@ func (p *Program) noteDirectory() {
 	case p.options.Advise:
 		p.Notes = append(p.Notes, p.moved)
 	default:
-		p.note(p.moved)
+		p.options.warn(project.Warning{Kind: project.OfDirectory, Text: p.moved})
 	}
 }
 

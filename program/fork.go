@@ -33,7 +33,9 @@ func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, erro
 		request.Beginning = f.State.Frozen.Outline.Beginning
 	}
 	sampler := NewSampler(*old, cmp.Or(old.Program.Examples, p.Examples))
-	ofSource := &pyproc.SourceSettings{Config: old.Program.Config, Steps: sampler.Steps(), StepsPerEpoch: sampler.stepsOfEpoch()}
+	ofSource := &pyproc.SourceSettings{
+		Config: old.Program.Config, Steps: sampler.Steps(), StepsPerEpoch: sampler.stepsOfEpoch(), FirstEpoch: old.Program.FirstEpoch,
+	}
 	for _, settings := range []*pyproc.SourceSettings{ofSource, nil} {
 		run, err := p.makeDryRun(ctx, pyproc.DryRunRequest{Step: request.Step, Source: settings}, state)
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // A job's place in its data follows from its step and its own sizes. A fork with other sizes
-// therefore does not go on where its source stood.
+// therefore does not go on where its source stood: see job.FirstEpoch.
 
 // maxCounted is the largest data set whose orders a warning draws, which takes seconds.
 const maxCounted = 1 << 25
@@ -18,17 +18,21 @@ const maxCounted = 1 << 25
 // WarnOfForkOrder returns warnings for an opened job that forks a source at a step, if it does not
 // train the epochs or the examples that the source had left.
 func WarnOfForkOrder(ctx context.Context, source, fork job.What, step ringleader.Step) (warnings []string) {
-	was, now := NewSampler(source, source.Program.Examples), NewSampler(fork, fork.Program.Examples)
-	if step == 0 || was.examples == 0 || now.examples == 0 || was.stepsOfEpoch() == 0 || now.stepsOfEpoch() == 0 {
+	f, ok := newForkPoint(source, fork, step)
+	if !ok {
 		return nil
 	}
+	if f.beginsEpoch() {
+		return []string{explainFirstEpoch(f)}
+	}
+	was, now := f.was, f.now
 	if was.countBatch() != now.countBatch() {
 		warnings = append(warnings, warnOfEpochs(was, now, step))
 	}
 	if was.examples != now.examples || step >= now.Steps() || was.describeOrder() == now.describeOrder() {
 		return warnings
 	}
-	if int64(step)%was.stepsOfEpoch() == 0 && int64(step)%now.stepsOfEpoch() == 0 {
+	if was.findNext(step) == 0 && now.findNext(step) == 0 {
 		return warnings
 	}
 	effect := "may skip some examples and repeat others"
@@ -47,6 +51,15 @@ func WarnOfForkOrder(ctx context.Context, source, fork job.What, step ringleader
 		"to avoid that, fork at the end of an epoch, at a multiple of %d steps", effect, step, period))
 }
 
+func explainFirstEpoch(f forkPoint) string {
+	complete := f.now.what.Program.FirstEpoch.After
+	note := fmt.Sprintf("the fork begins a new epoch at step %d, after %d complete ones, and ends at step %d", f.step, complete, f.now.Steps())
+	if done := f.was.findPlace(f.step) % f.before; done > 0 {
+		note += fmt.Sprintf("; its source's last %d steps count for no epoch", done)
+	}
+	return note
+}
+
 func (s *Sampler) countBatch() int { return s.what.Shards * s.what.UsersPerShard }
 
 // describeOrder returns the settings that decide which examples a step has.
@@ -57,7 +70,7 @@ func (s *Sampler) describeOrder() [7]any {
 
 func warnOfEpochs(was, now *Sampler, step ringleader.Step) string {
 	before, after := float64(was.stepsOfEpoch()), float64(now.stepsOfEpoch())
-	trained := float64(step) / before
+	trained := float64(was.findPlace(step)) / before
 	further := max(0, float64(now.Steps())-float64(step)) / after
 	warning := fmt.Sprintf("the fork has %d examples in a step instead of %d, and counts its source's %d steps as its own: "+
 		"after the source's %.4g epochs it trains %.4g more, %.4g in all", now.countBatch(), was.countBatch(), step, trained, further, trained+further)
@@ -87,8 +100,8 @@ func countMisplaced(ctx context.Context, was, now *Sampler, step ringleader.Step
 		}
 	}
 	before, after := ringleader.Step(was.stepsOfEpoch()), ringleader.Step(now.stepsOfEpoch())
-	add(was, step-step%before, step)
-	add(now, step, step-step%after+after)
+	add(was, step-ringleader.Step(was.findPlace(step))%before, step)
+	add(now, step, step-ringleader.Step(now.findPlace(step))%after+after)
 	for _, n := range uses {
 		if n == 0 {
 			skipped++

@@ -145,7 +145,7 @@ var quietLog = slog.New(slog.DiscardHandler)
 // command's own.
 func (l *Lender) listBorrowers(o Options) (all []Options) {
 	o.Log = quietLog
-	o.Note = nil
+	o.Note, o.Warn = nil, nil
 	for worker := range l.seats.Workers + l.seats.Joiners {
 		if !o.isOnHost() {
 			o.Device = fmt.Sprintf("cuda:%d", worker%max(1, l.seats.GPUs))

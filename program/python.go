@@ -77,7 +77,7 @@ func forkPython(opener *pyproc.Process, o *Options, timeout pyproc.Timeout) (*py
 }
 
 func (o *Options) processConfig() pyproc.Config {
-	return pyproc.Config{Program: o.What.Program.File, Redactor: o.redactor, Heartbeat: o.Heartbeat, Hang: o.Hang, Note: o.Note}
+	return pyproc.Config{Program: o.What.Program.File, Redactor: o.redactor, Heartbeat: o.Heartbeat, Hang: o.Hang, Note: o.Note, Warn: o.warn}
 }
 
 // ofLauncher matches the variables by which srun, mpiexec, torchrun and accelerate place a process

@@ -41,7 +41,7 @@ func (p *Program) fetchCopy(ctx context.Context) (err error) {
 		return fmt.Errorf("read the job's stored files %s: %w", o.Files.Archive, err)
 	}
 	if last != nil && project.IsLoss(o.Files, err) {
-		p.note(project.WarnOfUnreadable(o.Files.Archive, err))
+		o.warn(project.Warning{Kind: project.OfFiles, Text: project.WarnOfUnreadable(o.Files.Archive, err)})
 	}
 	return nil
 }
@@ -128,5 +128,10 @@ func (p *Program) CaptureFiles(selected *project.Project, began time.Time) {
 		Usage: p.usage, Program: *w, Selected: selected, Base: o.Copy, KeepsBase: o.KeepsCopy, Began: began, Environment: inherited,
 		HasSecret: func(text string) bool { return o.redactor.Hide(text) != text },
 	})
-	p.Notes = append(p.Notes, warnings...)
+	p.AddWarnings(warnings...)
+}
+
+// AddWarnings adds the texts of some project.Warning to the notes.
+func (d *Description) AddWarnings(texts ...string) {
+	d.Notes, d.Warnings = append(d.Notes, texts...), append(d.Warnings, texts...)
 }

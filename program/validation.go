@@ -23,6 +23,14 @@ func (p *Program) countValidationSteps() ringleader.Step {
 	return ringleader.Step(p.sampler.stepsOfEpoch())
 }
 
+// findFirstValidation returns the step from which countValidationSteps counts.
+func (p *Program) findFirstValidation() ringleader.Step {
+	if p.options.What.Validation.Every != job.EachEpoch {
+		return 0
+	}
+	return ringleader.Step(p.FirstEpoch.Step)
+}
+
 // evaluationAttempts decides whether evaluate is called again for the same state.
 type evaluationAttempts struct {
 	program   *Program

@@ -67,10 +67,10 @@ func noteOrder(old, w *job.What, step int64) []string {
 		if !w.Program.DropLast {
 			examples += size - 1
 		}
-		return step % max(examples/size, 1) * size
+		return (step - w.Program.FirstEpoch.Step) % max(examples/size, 1) * size
 	}
 	was, now := findNext(old), findNext(w)
-	if was == now {
+	if was == now || w.Program.FirstEpoch.Step == step {
 		return nil
 	}
 	effect := fmt.Sprintf("skips the examples %d to %d", was, now-1)

@@ -72,7 +72,7 @@ func (in *inheritance) inheritOnce(ctx context.Context, store checkpoints.Store)
 // inheritBest returns the job's run so far, and adds its scores to the job's curves.
 func (in *inheritance) inheritBest(ctx context.Context, from, to checkpoints.Store, dir string) (*rpcpb.Inheritance, error) {
 	heir := runstore.Heir{
-		Spec: in.spec, Origin: in.origins.origin, ValidateEvery: in.rules.validateEvery(), Storing: ringleader.Step(in.storing.Load()),
+		Spec: in.spec, Origin: in.origins.origin, Validates: in.rules.model().Validates, Storing: ringleader.Step(in.storing.Load()),
 	}
 	found, err := heir.Inherit(ctx, from, to, dir)
 	if found == nil {

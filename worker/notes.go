@@ -14,7 +14,8 @@ import (
 const maxNotes = 32
 
 // newNoter returns a function that adds a note to a job's history and log, once for each text.
-func (a *agent) newNoter(id ringleader.JobID, secrets job.Secrets) func(text string) {
+// cause is that of its events, and may be empty.
+func (a *agent) newNoter(id ringleader.JobID, secrets job.Secrets, cause string) func(text string) {
 	var mu sync.Mutex
 	sent, redactor := map[string]bool{}, printable.NewRedactor(secrets.Entries())
 	return func(text string) {
@@ -26,12 +27,14 @@ func (a *agent) newNoter(id ringleader.JobID, secrets job.Secrets) func(text str
 		}
 		sent[text] = true
 		a.cfg.Log.Info("note: "+text, "job", id)
-		a.sendNote(id, text)
+		a.sendNoteWithCause(id, text, cause)
 	}
 }
 
-func (a *agent) sendNote(id ringleader.JobID, text string) {
-	a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: string(id), Text: text}}})
+func (a *agent) sendNote(id ringleader.JobID, text string) { a.sendNoteWithCause(id, text, "") }
+
+func (a *agent) sendNoteWithCause(id ringleader.JobID, text, cause string) {
+	a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: string(id), Text: text, Cause: cause}}})
 }
 
 // noteUnshared implements saver.Config.Missed.

@@ -38,7 +38,7 @@ func (g *generation) checkResumedFiles(ctx context.Context, store checkpoints.St
 	}
 	for _, note := range []string{warning, checkpoints.WarnOfDataChanges(changes)} {
 		if note != "" {
-			g.replica.note(note)
+			g.replica.warnOfFiles(note)
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func (g *generation) serveSearches() {
 		search := storeSearch{
 			gen: g, request: request,
 			last: ringleader.Step(max(g.assign.ResumeStep, g.agent.currentHolding().GetStep())),
-			heir: runstore.Heir{Spec: &g.spec, Origin: g.origins.origin, ValidateEvery: g.ranking.validateEvery()},
+			heir: runstore.Heir{Spec: &g.spec, Origin: g.origins.origin, Validates: g.ranking.model().Validates},
 		}
 		answered := make(chan *rpcpb.StoreSearched, 1)
 		go func() { answered <- search.answer(g.ctx) }()

@@ -26,7 +26,7 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	}
 	o.Environment = slices.Concat(o.Environment, secrets.Entries())
 	var notes strings.Builder
-	starter := Starter{Opener: o, JobOptions: JobOptions{files: r.Files}}
+	starter := Starter{Opener: o, JobOptions: JobOptions{files: r.Files, lacksFirstEpoch: r.LacksFirstEpoch}}
 	m, from, err := starter.OpenAtStart(ctx, &spec, newStartRequest(r), &notes)
 	if m == nil {
 		return job.Pin{}, err

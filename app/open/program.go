@@ -64,6 +64,9 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 		return nil, err
 	}
 	options.OffersOptimizer = open.Optimizer
+	if err := j.planFirstEpoch(ctx, &options); err != nil {
+		return nil, err
+	}
 	origin, step, err := j.openOrigin(ctx, w)
 	if err != nil {
 		return nil, fmt.Errorf("--resume %s: %w", j.Resumed, err)
@@ -76,13 +79,13 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 	}
 	options.KeepsCopy = j.keepsCopy
 	var unshown []string
-	options.Note = func(text string) { // the workers repeat all other notes
+	options.Warn = func(warning project.Warning) {
 		switch {
-		case !project.IsWarningOfOutputs(text):
+		case warning.Kind != project.OfOutputs: // the workers repeat it, and all notes
 		case j.Opener.Stores.Warn == nil:
-			unshown = append(unshown, text)
+			unshown = append(unshown, warning.Text)
 		default:
-			j.Opener.Stores.printNote(text) // at once, since the job may be refused
+			j.Opener.Stores.printNote(warning.Text) // at once, since the job may be refused
 		}
 	}
 	p, release, err := j.Lender.Open(ctx, options)
@@ -93,7 +96,7 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	defer release()
-	p.Notes = append(p.Notes, unshown...)
+	p.AddWarnings(unshown...)
 	if err := j.settleProgram(spec, p, open); err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
@@ -116,7 +119,7 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 		w.Program.Files = project.WithImports(w.Program.Files, p.Imports)
 	}
 	w.Program.Packages, w.Program.Joint, w.Program.UsesEpochs = p.Packages(), p.Joint, p.UsesEpochs
-	w.Program.GradientVersion = job.GradientVersion
+	w.Program.GradientVersion, w.Program.FirstEpoch = job.GradientVersion, p.FirstEpoch
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
 		w.Program.DataSample, w.Program.StreamVersion = p.DataSample, p.StreamVersion()
@@ -178,11 +181,7 @@ func (o Opener) trainedOptions(ctx context.Context, c *Checkpoint, data *dataset
 	options := o.programOptions(c.Job, data)
 	options.Copy = files
 	options.OnlyStoredFiles = true
-	options.Note = func(text string) {
-		if project.IsWarning(text) || program.NamesDirectory(text) {
-			o.Stores.printNote(text)
-		}
-	}
+	options.Warn = func(warning project.Warning) { o.Stores.printNote(warning.Text) }
 	return options, nil
 }
 

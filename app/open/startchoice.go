@@ -115,6 +115,9 @@ func (st Starter) OpenAtStart(ctx context.Context, spec *job.Spec, r StartReques
 // compareWithStart compares an opened job with the checkpoint at which it starts, and returns
 // warnings or objections. opened is nil unless the job has a program.
 func (st Starter) compareWithStart(ctx context.Context, w job.What, opened *program.Description, start Start, s *survey) (warnings []string, err error) {
+	if err := checkFirstEpoch(w, start); err != nil {
+		return nil, err
+	}
 	switch {
 	case start.URL == "":
 		return w.Program.Waivers().NoteUnneeded(nil, objection.File), nil
@@ -182,7 +185,8 @@ func (st Starter) openAsContinuation(ctx context.Context, spec *job.Spec, s *sur
 			w.Start = c.what.Start
 		}
 		m, err := st.openResuming(ctx, &opened, StartRequest{Resume: c.url, Store: s.Store})
-		dependsOnRun := w.Program.Stream || w.Program.Environment != "" || c.what.Start.From != "" || s.Missing != nil
+		dependsOnRun := w.Program.Stream || w.Program.Environment != "" || c.what.Start.From != "" || s.Missing != nil ||
+			s.Fork && w.HasProgram() // for its first epoch
 		if dependsOnRun && !s.isOfDirectory(c) && (err != nil || w.DataDigest != "" && decideStart(opened, &s.situation).from == nil) {
 			return nil, ctx.Err()
 		}

@@ -18,10 +18,10 @@ import (
 
 // Heir is a job that resumes a run, and keeps the best checkpoints of that run as its own.
 type Heir struct {
-	Spec          *job.Spec
-	Origin        *checkpoints.Origin // of the job's run; nil: unknown
-	ValidateEvery ringleader.Step     // 0: the job has no validations
-	Storing       ringleader.Step     // the step of the checkpoint that the gang itself is writing
+	Spec      *job.Spec
+	Origin    *checkpoints.Origin        // of the job's run; nil: unknown
+	Validates func(ringleader.Step) bool // nil: it has no validations
+	Storing   ringleader.Step            // of the checkpoint that the gang itself is writing
 }
 
 // Inherit describes the job's run so far, up to the resumed checkpoint in dir. If that checkpoint
@@ -120,7 +120,11 @@ func (h Heir) ReadOwnRun(ctx context.Context, store checkpoints.Store, last ring
 
 // ScoresStep reports whether the job evaluates or validates a step before its last one.
 func (h Heir) ScoresStep(step ringleader.Step) bool {
-	return h.evaluatesStep(step) || h.ValidateEvery > 0 && step%h.ValidateEvery == 0
+	return h.evaluatesStep(step) || h.validatesStep(step)
+}
+
+func (h Heir) validatesStep(step ringleader.Step) bool {
+	return h.Validates != nil && h.Validates(step)
 }
 
 // DescribeUpTo returns a run's readable checkpoints of one job up to a step. The run may be nil. Of
@@ -200,7 +204,7 @@ func (h Heir) describeInheritance(ranking *curves.Ranking, present map[ringleade
 
 // mayBeBest reports whether retention must keep a checkpoint whose score is unknown.
 func (h Heir) mayBeBest(ranking *curves.Ranking, step ringleader.Step) bool {
-	isValidated := h.ValidateEvery > 0 && step%h.ValidateEvery == 0
+	isValidated := h.validatesStep(step)
 	switch {
 	case h.Spec.What.Stops():
 		return isValidated && (step >= ranking.Settled || h.Spec.CountBest() > 1)

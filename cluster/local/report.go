@@ -16,7 +16,6 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/printable"
-	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -52,6 +51,7 @@ type Report struct {
 	noun        string          // of UsersPerS; empty means "users"
 	curves      []curves.Series // from the store
 	page        string          // the file of WritePage; empty: none was written
+	warnings    []string        // the Notes that are warnings about the job's files or its start
 	workerNotes int             // the last of Notes, which Print mostly leaves to the progress
 	job         *rpcpb.JobInfo  // as the coordinators described it last; nil: no job was submitted
 }
@@ -185,12 +185,15 @@ func (r *Report) Print(w io.Writer) error {
 	}
 	_, err := fmt.Fprintf(w, "time          %.1f s, %.0f %s/s\n", r.Seconds, r.UsersPerS, cmp.Or(r.noun, "users"))
 	for i, n := range r.Notes {
-		if i < len(r.Notes)-r.workerNotes || project.IsWarning(n) {
+		if i < len(r.Notes)-r.workerNotes || r.IsWarning(n) {
 			_, err = fmt.Fprintf(w, "note          %s\n", n)
 		}
 	}
 	return err
 }
+
+// IsWarning tells whether one of the notes must be repeated in a summary.
+func (r Report) IsWarning(note string) bool { return slices.Contains(r.warnings, note) }
 
 // Recovery returns the value of RecoverySeconds, and 0 for nil.
 func (f *FaultCost) Recovery() float64 {

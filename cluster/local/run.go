@@ -43,7 +43,10 @@ type Hook interface {
 // step and a page that shows the run. The report is never nil; after an error it is incomplete.
 func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	r := &run{plan: p, hook: hook, show: p.Show, report: NewReport(), restarts: map[string]restartCount{}}
-	r.report.Notes = slices.Clone(p.Notes)
+	r.report.Notes, r.report.warnings = slices.Clone(p.Notes), slices.Clone(p.start.Warnings)
+	if p.Program != nil {
+		r.report.warnings = append(r.report.warnings, p.Program.Warnings...)
+	}
 	if err := p.claimDir(); err != nil {
 		return r.report, err
 	}
@@ -328,6 +331,9 @@ func (r *run) showJob() {
 func (r *run) showEvent(e *rpcpb.Event) {
 	if e.GetDetail().GetKind() == history.KindNote {
 		note := strings.TrimPrefix(e.Text, history.NotePrefix)
+		if e.Detail.Cause == history.CauseFiles {
+			r.report.warnings = append(r.report.warnings, note)
+		}
 		if slices.Contains(r.report.Notes, note) {
 			return
 		}

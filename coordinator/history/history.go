@@ -88,6 +88,7 @@ const (
 	CauseLoading       = "loading"
 	CauseValidation    = "validation"
 	CauseCheckpoint    = "checkpoint"
+	CauseFiles         = "files"
 	CauseBacklog       = "backlog"
 )
 

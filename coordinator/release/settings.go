@@ -21,6 +21,9 @@ type setting struct {
 var settings = []setting{
 	{field: "what.data_version", since: V014},
 	{field: "what.ranker.encoding", since: V014},
+	{field: "what.program.first_epoch", since: V014},
+	{field: "what.program.first_epoch.step", since: V014},
+	{field: "what.program.first_epoch.after", since: V014},
 }
 
 // oldestCorrections are the values of what.program.corrections that Oldest can read.

@@ -34,7 +34,7 @@ func listTexts(w *job.What, p *job.Pin, m *rpcpb.Prepared) []text {
 // none.
 func Of(w job.What, resumeURL string, step ringleader.Step) job.Pin {
 	p := job.Pin{Examples: w.Program.Examples, Joint: w.Program.Joint, ResumeURL: resumeURL, ResumeStep: step}
-	p.DataVersion = w.DataVersion
+	p.DataVersion, p.FirstEpoch = w.DataVersion, w.Program.FirstEpoch
 	p.UsesEpochs, p.StreamVersion, p.GradientVersion = w.Program.UsesEpochs, w.Program.StreamVersion, w.Program.GradientVersion
 	for _, t := range listTexts(&w, &p, new(rpcpb.Prepared)) {
 		*t.pin = *t.what
@@ -48,6 +48,7 @@ func Report(p job.Pin, m *rpcpb.Prepared) {
 	m.StreamVersion, m.GradientVersion = int32(p.StreamVersion), int32(p.GradientVersion)
 	m.ResumeUrl, m.ResumeStep, m.Continues = p.ResumeURL, int64(p.ResumeStep), p.Continues
 	m.DataVersion = int32(p.DataVersion)
+	m.FirstEpochStep, m.FirstEpochAfter = p.FirstEpoch.Step, p.FirstEpoch.After
 	m.HostProbe = p.HostProbe
 	m.OpenedIn = p.Folders.Opened
 	m.RelativePaths = p.Folders.Paths
@@ -60,6 +61,7 @@ func Report(p job.Pin, m *rpcpb.Prepared) {
 func Complete(w *job.What, m *rpcpb.Prepared) {
 	w.Program.Examples, w.Program.Joint, w.Program.UsesEpochs = int(m.Examples), m.Joint, m.UsesEpochs
 	w.DataVersion = int(m.DataVersion)
+	w.Program.FirstEpoch = job.FirstEpoch{Step: m.FirstEpochStep, After: m.FirstEpochAfter}
 	w.Program.StreamVersion, w.Program.GradientVersion = int(m.StreamVersion), int(m.GradientVersion)
 	for _, t := range listTexts(w, new(job.Pin), m) {
 		*t.what = *t.message
@@ -70,7 +72,7 @@ func Complete(w *job.What, m *rpcpb.Prepared) {
 // equal afterwards if they can have come from the same job file.
 func Borrow(w *job.What, opened job.What) {
 	p := Of(opened, "", 0)
-	w.DataVersion = p.DataVersion
+	w.DataVersion, w.Program.FirstEpoch = p.DataVersion, p.FirstEpoch
 	w.Program.Examples, w.Program.Joint, w.Program.UsesEpochs = p.Examples, p.Joint, p.UsesEpochs
 	w.Program.StreamVersion, w.Program.GradientVersion = p.StreamVersion, p.GradientVersion
 	for _, t := range listTexts(w, &p, new(rpcpb.Prepared)) {

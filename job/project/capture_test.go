@@ -132,7 +132,7 @@ func TestIgnoredEditsAreNamed(t *testing.T) {
 	}
 	run(t, l.Directory, "sh", "-ec", "rm gone.json; echo 2 | tee days/2.csv days/notes.txt a.json live.json net.py")
 	expected := "(changed: " + quoteSome([]string{"a.json", "days/2.csv", "net.py"}) + ")"
-	if got := strings.Join(c.WarnOfIgnoredEdits(), "\n"); !IsWarning(got) || !strings.Contains(got, expected) {
+	if got := strings.Join(c.WarnOfIgnoredEdits(), "\n"); !strings.HasPrefix(got, filesDiffer) || !strings.Contains(got, expected) {
 		t.Errorf("got %q, expected a warning with %s", got, expected)
 	}
 }

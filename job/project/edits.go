@@ -14,26 +14,12 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// Warnings about a job's files begin with these words. The Python side uses them too.
+// Warnings about a job's files begin with these words.
 const (
-	filesDiffer        = "the job's files differ"
-	filesUnstored      = "the job's files are not all stored"
-	environmentDiffers = "the job's environment differs"
-	copyUnusable       = "the job's stored files cannot be used"
+	filesDiffer   = "the job's files differ"
+	filesUnstored = "the job's files are not all stored"
+	copyUnusable  = "the job's stored files cannot be used"
 )
-
-// IsWarning reports whether a note says that a job may not run with what it was submitted with. A
-// summary repeats such notes.
-func IsWarning(note string) bool {
-	return slices.ContainsFunc([]string{filesDiffer, filesUnstored, environmentDiffers, copyUnusable},
-		func(words string) bool { return strings.HasPrefix(note, words) })
-}
-
-// IsWarningOfOutputs reports whether a note names files that a loading has written while its copy
-// differed from the disk. Later loadings may find them, and so not repeat the warning.
-func IsWarningOfOutputs(note string) bool {
-	return strings.HasPrefix(note, filesDiffer+" from those on disk, and the program has written")
-}
 
 // WarnOfUnstored returns the warning for a job that has to read some of its files from the disk.
 func WarnOfUnstored(cause string) string {

@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -32,12 +34,6 @@ func TestForkWarnings(t *testing.T) {
 	fork := func(set ...string) string { return s.runIn(t.TempDir(), setFlags(set, "--fork", "--resume", half)...) }
 
 	const waived = "what.program.waive=[fork-epochs]"
-	for says, set := range map[string][]string{
-		"would skip some examples":                                 {"what.shards=6", "what.examples_per_shard=1"},
-		"source's 0.5 epochs as 1, and train 1 more; --start-from": {"what.shards=6", "what.epochs=2"},
-	} {
-		s.expectRefusal(setFlags(set, "local", s.job, "--dir", t.TempDir(), "--fork", "--resume", half), "objection fork-epochs", says)
-	}
 	shown := fork("what.optimizer.lr=6", "what.shards=6", "what.examples_per_shard=1", waived)
 	counted := regexp.MustCompile(`never (\d+), again (\d+)`).FindStringSubmatch(shown)
 	if counted == nil {
@@ -49,6 +45,48 @@ func TestForkWarnings(t *testing.T) {
 	if shown := fork("what.optimizer.lr=1"); strings.Contains(shown, "skips") {
 		t.Errorf("a fork with the same order warns:\n%s", shown)
 	}
+}
+
+// TestForkBeginsAnEpoch: the model counts its passes, and the program checks its parameter epoch.
+func TestForkBeginsAnEpoch(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	source := countingExamples + `
+def collate(examples, step, epoch):
+    assert epoch == (step // 16 if step < 16 else 1 + (step - 16) // 6), (step, epoch)
+    return np.array(examples)
+`
+	s := &study{T: t, job: writeProgram(t, source, "epochs: 1, validate: {every: epoch}", "")}
+	first, dir := t.TempDir(), t.TempDir()
+	s.runIn(first, "--set=what.optimizer.lr=6")
+	larger := []string{"--fork", "--resume", first, "--set=what.shards=8", "--set=what.optimizer.lr=16"}
+	s.expectRefusal(append([]string{"local", s.job, "--dir", dir}, larger...), "objection fork-epochs", "no epoch left")
+
+	larger = append(larger, "--set=what.epochs=3")
+	s.expectTexts(s.runIn(dir, append(larger, "--stop-at=23")...), "begins a new epoch at step 16", "step 22: never 0, again 96, passes 2")
+	s.expectTexts(s.runIn(dir, larger...), "step 28: never 0, again 96, passes 3")
+	s.expectTexts(mustRun(t, "local", "--resume", dir+"/step-23", "--dir", t.TempDir(), "--lanes=1", "--allow-programs"), "passes 3")
+}
+
+// TestForkFollowsASchedulerByEpoch: the rate halves after each pass, whatever its steps are.
+func TestForkFollowsASchedulerByEpoch(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	s := &study{T: t, job: writeProgram(t, `import torch
+def dataset(config): return torch.ones(24)
+def model(config): return torch.nn.ParameterList([torch.zeros(())])
+def loss(model, batch): return -(model[0] * batch).sum()
+def optimizer(model, config):
+    sgd = torch.optim.SGD(model.parameters(), 1.0)
+    return sgd, {"scheduler": torch.optim.lr_scheduler.ExponentialLR(sgd, 0.5), "interval": "epoch"}
+def evaluate(model, config): return {"level": model[0].item()}
+`, "epochs: 2", "")}
+	noError(t, os.WriteFile(s.job, []byte("what: {program: {file: train.py}, shards: 3, examples_per_shard: 2, epochs: 2}\n"+
+		"how: {deadlines: {hang: 1m, assemble: 5m}, python: "+pythontest.Torch(t)+"}"), 0o644))
+	first := t.TempDir()
+	s.expectTexts(s.runIn(first), "level 6") // 4 steps of 1, and 4 of 0.5
+	forked := s.runIn(t.TempDir(), "--fork", "--resume", first, "--set=what.shards=4", "--set=what.epochs=4")
+	s.expectTexts(forked, "level 7.125") // 3 steps of 0.25, and 3 of 0.125
 }
 
 // TestForkWithCompiledNames: a built-in optimizer's fork keeps the weights and the moments.

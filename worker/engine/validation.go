@@ -33,11 +33,7 @@ type Validated struct {
 }
 
 // IsValidationDue tells whether Validate must come before the next Step.
-func (e *Engine) IsValidationDue() bool { return e.validates(e.StateStep()) }
-
-func (e *Engine) validates(step ringleader.Step) bool {
-	return e.model.ValidateEvery > 0 && step > 0 && step%e.model.ValidateEvery == 0
-}
+func (e *Engine) IsValidationDue() bool { return e.model.Validates(e.StateStep()) }
 
 // Validate evaluates the state on each member of the group, and compares their numbers. If one has
 // an error or other numbers, all return the same *training.JobError, and keep their states.
@@ -191,7 +187,7 @@ func (e *Engine) nextValidations() checkpoints.Validations {
 
 // mayStopAfterPass tells whether the next validation may stop the job. The caller holds mu.
 func (e *Engine) mayStopAfterPass() bool {
-	if !e.what.Stops() || !e.validates(e.step+1) {
+	if !e.what.Stops() || !e.model.Validates(e.step+1) {
 		return false
 	}
 	r, _ := e.nextValidations().Record() // the validation reports the error

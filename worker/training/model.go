@@ -41,6 +41,8 @@ type Model struct {
 	EvaluatesLast bool
 	// ValidateEvery is what.validate.every in steps; 0: the job has no validations.
 	ValidateEvery ringleader.Step
+	// ValidateFrom is the step from which ValidateEvery counts, such as that of job.FirstEpoch.
+	ValidateFrom ringleader.Step
 	// EvaluateStored, if it is not nil, scores the state of a checkpoint while training goes on. A
 	// model without a Keeper needs none: Source.Evaluate does that.
 	EvaluateStored func(context.Context, *checkpoints.State) (Evaluation, error)
@@ -178,4 +180,9 @@ func GroupTensors(ts []Tensor, nameOf func(tensor string) string) []Group {
 		g.Tensors, g.Parameters = append(g.Tensors, t), g.Parameters+t.Len()
 	}
 	return list
+}
+
+// Validates tells whether the state of a step has a validation.
+func (m Model) Validates(step ringleader.Step) bool {
+	return m.ValidateEvery > 0 && step > 0 && step >= m.ValidateFrom && (step-m.ValidateFrom)%m.ValidateEvery == 0
 }

@@ -171,6 +171,9 @@ type Host struct {
 	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
 	// may call it.
 	Note func(text string)
+	// WarnOfFiles, which may be nil, is Note for a text that a run's summary repeats. It says that
+	// the job may not run with the files that it was submitted with.
+	WarnOfFiles func(text string)
 	// UseStore calls do with the job's store, and again if the store was unavailable. The job
 	// has claimed the store before its source is opened. It may be nil.
 	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error

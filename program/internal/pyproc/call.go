@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/internal/objection"
+	"github.com/ringleader-dev/ringleader/job/project"
 )
 
 // CallOptions are the optional parts of a call.
@@ -80,6 +81,7 @@ type envelope struct {
 	Compiling  bool
 	Reading    bool // an example has arrived
 	Note       string
+	Warning    *project.Warning
 	Validating *bool // a validation begins or ends
 
 	Error                string
@@ -112,7 +114,10 @@ func (p *Process) takeNotice(notice envelope) bool {
 	if notice.Note != "" && p.config.Note != nil {
 		p.config.Note(notice.Note)
 	}
-	return notice.Note != "" || notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading ||
+	if notice.Warning != nil && p.config.Warn != nil {
+		p.config.Warn(*notice.Warning)
+	}
+	return notice.Note != "" || notice.Warning != nil || notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading ||
 		notice.Validating != nil
 }
 

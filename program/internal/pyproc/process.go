@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/job/project"
 )
 
 // Config describes a process.
@@ -33,7 +34,8 @@ type Config struct {
 	// UsesGPU says that the process may wait for a GPU, which looks like a hang. Only timeouts end
 	// its calls, and they shrink to what the same operations have taken before.
 	UsesGPU bool
-	Note    func(text string) // gets the notes that come before an answer; may be nil
+	Note    func(text string)     // gets the notes that come before an answer; may be nil
+	Warn    func(project.Warning) // the same for warnings
 }
 
 // Process is a Python process: the interpreter that opens a program, or a fork of it.

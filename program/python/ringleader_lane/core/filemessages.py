@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypedDict
+from typing import Literal, TypedDict
 
 
 class ServeFilesRequest(TypedDict):
@@ -80,3 +80,10 @@ class Import(TypedDict):
 
     hash: str  # empty: this machine has no such package
     direct: bool  # the program imports it, and not only an installed package
+
+
+class FileWarning(TypedDict):
+    """See Warning in job/project/warning.go."""
+
+    kind: Literal["files", "outputs"]
+    text: str

@@ -134,6 +134,7 @@ class Opener:
             "examples": len(program.data),
             "joint": program.is_joint,
             "recipe": program.has_recipe,
+            "trainer": program.functions.has_trainer(),
             "sampled": sampled,
         }
 
@@ -351,8 +352,8 @@ def serve(
             )
         if os.getpid() != own:
             os._exit(0)  # a copy that the program has made of itself must not answer
-        while stored.notes:
-            channel.send({"note": stored.notes.pop(0)})
+        while stored.warnings:
+            channel.send({"warning": stored.warnings.pop(0)})
         channel.send(reply)
         if broken:
             return

@@ -14,6 +14,7 @@ import math
 from collections.abc import Iterable
 from typing import Any
 
+from ..core.epochs import Epochs
 from ..core.errors import Refused
 from ..core.messages import ForkRequest
 from .trees import decode_tree, encode_tree, put_number
@@ -24,8 +25,8 @@ NAMED = 6  # things in a note
 class Fork:
     """The source of a forked job, and the notes about what differs from it."""
 
-    def __init__(self, request: ForkRequest, steps_per_epoch: int) -> None:
-        self.steps_per_epoch = steps_per_epoch  # of the new job
+    def __init__(self, request: ForkRequest, epochs: Epochs) -> None:
+        self.epochs = epochs  # of the new job
         self.step, self.reseeded = request["step"], request["reseeded"]
         self.beginning = request["beginning"]  # None: the checkpoint does not record it
         self.dry_runs = request.get("dry_runs") or [{}, {}]

@@ -184,7 +184,7 @@ class Keeper(abc.ABC):
         self.first = encode_tree(self.read_optimizer(), OPTIMIZER[:-1], put_number)
         self.beginning: Beginning = {} if self.job else self.describe_beginning()
         if state.tree and self.fork:
-            fork = Fork(self.fork, self.functions.steps_per_epoch)
+            fork = Fork(self.fork, self.functions.describe_epochs())
             self.carry_over(state, fork)
             self.notes += fork.list_notes()
         elif state.tree:

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
+from ..core.epochs import Epochs
 from ..core.errors import Refused
 
 # Entries that have no state. Those without an effect here serve Lightning's logs.
@@ -17,16 +18,17 @@ class Interval(NamedTuple):
     by_epoch: bool
     frequency: int  # the scheduler steps after this many steps of an epoch, or epochs
 
-    def is_due(self, step: int, steps_per_epoch: int) -> bool:
+    def is_due(self, step: int, epochs: Epochs) -> bool:
         """Tells whether the scheduler steps in the update from step to step + 1."""
-        if self.by_epoch and not steps_per_epoch:
+        if self.by_epoch and not epochs.steps:
             raise Refused(
                 'optimizer returned the interval "epoch", and a stream has no epochs; want "step"',
                 "optimizer",
             )
         if self.by_epoch:
-            return (step + 1) % (steps_per_epoch * self.frequency) == 0
-        return ((step % steps_per_epoch if steps_per_epoch else step) + 1) % self.frequency == 0
+            complete = epochs.find_epoch(step + 1)
+            return complete > epochs.find_epoch(step) and complete % self.frequency == 0
+        return (epochs.find_index(step) + 1) % self.frequency == 0
 
 
 def is_setting(mapping: Mapping[Any, Any], key: Any) -> bool:

@@ -9,6 +9,7 @@ from typing import Any
 import numpy
 import torch
 
+from ..core.epochs import Epochs
 from ..core.errors import Refused, is_local
 from ..core.functions import Functions
 from ..core.tensorfile import Stored, load_array, store_array
@@ -47,7 +48,7 @@ class Parts:
                 continue
             first = interval.frequency * (functions.steps_per_epoch if interval.by_epoch else 1)
             is_reached = 0 < first <= functions.steps
-            if not is_reached or not interval.is_due(first - 1, functions.steps_per_epoch):
+            if not is_reached or not interval.is_due(first - 1, Epochs(functions.steps_per_epoch)):
                 continue
             if needs_argument(getattr(part, "step", None)):
                 raise Refused(
@@ -67,7 +68,7 @@ class Parts:
             interval = self.intervals.get(id(part))
             if id(part) in self.monitors and functions.validates:
                 continue
-            if interval and not interval.is_due(functions.step, functions.steps_per_epoch):
+            if interval and not interval.is_due(functions.step, functions.describe_epochs()):
                 continue
             try:
                 part.step()

@@ -14,18 +14,15 @@ import os
 from collections.abc import Collection, Iterable, Iterator
 
 from ..core.errors import Code, list_some
-from ..core.filemessages import Index, ServeFilesRequest
+from ..core.filemessages import FileWarning, Index, ServeFilesRequest
 from .accesses import accesses, read_content, read_stamp
 from .diversion import PathPatches
 
 MAX_LINKED = 1000  # entries of a folder that link_neighbours handles
 CODE_ROLES = "main", "module"
 STEADY_ROLES = *CODE_ROLES, "included"  # these come from the copy after the loading too
-# project.IsWarning recognizes these words.
 DIFFERS = "the job's files differ"
 INCLUDE = "what.program.include gives all workers the same content"
-# project.IsWarningOfOutputs recognizes these words.
-HAS_WRITTEN = f"{DIFFERS} from those on disk, and the program has written"
 
 
 def is_below(path: str, folder: str) -> bool:
@@ -66,7 +63,7 @@ class StoredFiles:
         self.first_stamps: dict[str, object] = {}  # of unread files that may prove to be outputs
         self.is_loading = False
         self.patches = StoredPatches()
-        self.notes: list[str] = []  # that the worker has not got yet
+        self.warnings: list[FileWarning] = []  # that the worker has not got yet
         self.named: set[str] = set()
 
     def load(self, request: ServeFilesRequest) -> None:
@@ -273,10 +270,12 @@ class StoredFiles:
             outputs = filter(os.path.isfile, accesses.list_outputs() - self.named)
             left = [path for path in outputs if any(is_below(path, f) for f in folders)]
             if left and any(map(self.hides_edit, self.recorded)):
-                self.notes.append(
-                    f"{HAS_WRITTEN} {self.name_files(left)} while it loaded from its stored files; "
+                text = (
+                    f"{DIFFERS} from those on disk, and the program has written "
+                    f"{self.name_files(left)} while it loaded from its stored files; "
                     "remove any cache among them before you train with today's files"
                 )
+                self.warnings.append({"kind": "outputs", "text": text})
 
     def hides_edit(self, live: str) -> bool:
         """Tells whether the copy stands in for a file that the user has edited or removed."""
@@ -294,7 +293,8 @@ class StoredFiles:
     def warn(self, text: str, paths: Iterable[str]) -> None:
         """Adds a note whose text has {} for the paths. Each path is named once."""
         if new := set(paths) - self.named:
-            self.notes.append(f"{DIFFERS}: {text.format(self.name_files(new))}; {INCLUDE}")
+            text = f"{DIFFERS}: {text.format(self.name_files(new))}; {INCLUDE}"
+            self.warnings.append({"kind": "files", "text": text})
 
     def name_files(self, paths: Collection[str]) -> str:
         self.named.update(paths)

@@ -52,8 +52,8 @@ def list_missing() -> set[str]:
 
 
 def warn_of_variable(name: str) -> None:
-    # project.IsWarning recognizes the first words.
-    stored.notes.append(
+    text = (
         f"the job's environment differs: the program reads the variable {name}, which was set at "
         "its submission and is missing here; what.program.env sets it on all workers"
     )
+    stored.warnings.append({"kind": "files", "text": text})

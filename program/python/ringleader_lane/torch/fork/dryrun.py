@@ -16,6 +16,7 @@ from typing import Any
 import torch
 from torch.optim.lr_scheduler import LRScheduler, ReduceLROnPlateau
 
+from ...core.epochs import Epochs
 from ...core.errors import is_local
 from ...core.functions import Functions
 from ...core.messages import DryRun, DryRunRequest
@@ -99,6 +100,7 @@ def make_dry_run(
     functions = copy.copy(functions)
     if source := request["source"]:
         functions.steps, functions.steps_per_epoch = source["steps"], source["steps_per_epoch"]
+        functions.first_epoch = source.get("first_epoch")
         are_mappings = isinstance(config, dict) and isinstance(source["config"], dict)
         config = {**config, **source["config"]} if are_mappings else config
         functions.config = config
@@ -123,7 +125,7 @@ def observe_updates(
     first = decode_tree(state.tree["first"], lambda number: number)
     now = decode_tree(state.tree["optimizer"], lambda _: None)
     described = rename_source(parts.network, state, None)[0].tree["parts"]
-    fork = Fork({"step": request["step"], "reseeded": False, "beginning": None}, 0)
+    fork = Fork({"step": request["step"], "reseeded": False, "beginning": None}, Epochs())
     source = Source(first, now, described["classes"], described["groups"], {})
     carrier = Carrier(parts, source, fork, functions.has("update"))
     schedulers = carrier.list_followers()

@@ -268,11 +268,8 @@ class Carrier:
     def count_new_steps(self, path: Path, scheduler: Scheduler) -> int:
         """Without update, the job steps each part, so the source need not tell how often."""
         if not self.fork.step or (not self.has_update and len(path) == 1):
-            interval, epoch = (
-                self.parts.intervals.get(id(scheduler.live)),
-                self.fork.steps_per_epoch,
-            )
-            return sum(not interval or interval.is_due(i, epoch) for i in range(self.fork.step))
+            interval, epochs = self.parts.intervals.get(id(scheduler.live)), self.fork.epochs
+            return sum(not interval or interval.is_due(i, epochs) for i in range(self.fork.step))
         source = self.source
         others = {count_steps(source.now[n], source.first[n]) for n in self.dropped} - {None}
         count = count_steps(scheduler.now, scheduler.first)
