@@ -24,11 +24,15 @@ func TestWholeExamples(t *testing.T) {
 	for _, name := range []string{"regression", "regression_jax", "digits", "lightning_digits", "transformers_digits", "resnet", "chars", "gpt", "gan", "timm_digits", "flax_digits", "lora"} {
 		t.Run(name, func(t *testing.T) {
 			want := digestOf(t, trainTwice(t, name+".yaml", python))
-			dir, _ := runLocal(t, "../../examples/programs/"+name+".yaml", "--workers", "3",
+			workers, restarted := "3", "restart:worker:2@3"
+			if name == "gan" { // it has only two shards
+				workers, restarted = "2", "restart:worker:1@3"
+			}
+			dir, _ := runLocal(t, "../../examples/programs/"+name+".yaml", "--workers", workers,
 				"--set", "how.python="+python, "--set", "how.checkpoint.every=10", "--set", "how.deadlines.hang=20s",
-				"--fault", "restart:worker:2@3", "--fault", "restart:workers@25")
+				"--fault", restarted, "--fault", "restart:workers@25")
 			if got := digestOf(t, dir); got != want {
-				t.Errorf("state digest %s on 3 workers with a join and a resume, %s on 1 worker", got, want)
+				t.Errorf("state digest %s on %s workers with a join and a resume, %s on 1 worker", got, workers, want)
 			}
 			t.Log("state digest", want)
 		})
