@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"os"
 
@@ -23,7 +22,7 @@ func (r *runFlags) startScript(ctx context.Context, outline job.Spec, trained *o
 		}
 		return r.startOutline(ctx, outline, trained == nil, resumes)
 	}
-	if r.assignsHost() {
+	if outline.What.Program.Host != "" { // by --set
 		return r.startOutline(ctx, outline, trained == nil, resumes)
 	}
 	if trained != nil {
@@ -54,13 +53,4 @@ func (r *runFlags) startOutline(ctx context.Context, outline job.Spec, trains, r
 		r.foreseeImports(outline)
 	}
 	return r.startDriver(ctx, outline, os.Stdout, resumes)
-}
-
-// assignsHost tells whether --set decides what.program.host, also by leaving it empty.
-func (r *runFlags) assignsHost() bool {
-	probe := r.derivation
-	probe.program.Host = job.HostISA
-	withOther, errOther := probe.parseCommandLine()
-	alone, err := r.parseCommandLine()
-	return cmp.Or(err, errOther) == nil && withOther.What.Program.Host == alone.What.Program.Host
 }

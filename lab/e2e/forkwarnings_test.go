@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,6 +67,21 @@ def collate(examples, step, epoch):
 	s.expectTexts(s.runIn(dir, append(larger, "--stop-at=23")...), "begins a new epoch at step 16", "step 22: never 0, again 96, passes 2")
 	s.expectTexts(s.runIn(dir, larger...), "step 28: never 0, again 96, passes 3")
 	s.expectTexts(mustRun(t, "local", "--resume", dir+"/step-23", "--dir", t.TempDir(), "--lanes=1", "--allow-programs"), "passes 3")
+}
+
+// TestForkBeginsAnEpochOnACluster: a submitter and a worker open the same job.
+func TestForkBeginsAnEpochOnACluster(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	d, willing := startForPrograms(t)
+	willing.startWorker("w", "cpu")
+	s := &study{T: t, job: writeProgram(t, countingExamples, "epochs: 1", "")}
+	submit := append([]string{"job", "submit", s.job, "--wait"}, d.flags...)
+	s.run(append(submit, "--key=first", "--set=what.optimizer.lr=6")...)
+	fork := slices.Concat(submit, []string{"--fork", "--resume=first", "--set=what.shards=8", "--set=what.optimizer.lr=16", "--set=what.epochs=3"})
+	for _, flags := range [][]string{{"--key=here"}, {"--key=there", "--open-on-worker"}, {"--key=there"}} {
+		s.expectTexts(s.run(slices.Concat(fork, flags)...), "step 28: never 0, again 96, passes 3")
+	}
 }
 
 // TestForkFollowsASchedulerByEpoch: the rate halves after each pass, whatever its steps are.

@@ -64,6 +64,7 @@ OF_LIGHTNING = (
         "_LoggerConnector",
         "_current_fx _first_loop_iter _callback_metrics _logged_metrics _progress_bar_metrics",
     ),
+    Patched("loggers.csv_logs", "CSVLogger", "_name _version"),
     Patched("strategies.ddp", "DDPStrategy", "_ddp_comm_hook"),
     Patched("strategies.single_device", "SingleDeviceStrategy", "_root_device"),
     Patched("callbacks.model_checkpoint", "ModelCheckpoint", "_find_last_checkpoints"),
