@@ -39,7 +39,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 		Example: "  ringleader serve demo-run/faulted --data demo-run/data\n" +
 			`  curl -d '{"user": "1", "count": 5, "explain": true}' http://127.0.0.1:7700/v1/recommend` + "\n" +
 			"  ringleader serve --ranker ranking-run --data shop   # sorts the candidates of requests\n" +
-			"  ringleader serve run --data shop --served pages --experiment march --arm old=ranker-a --arm new=ranker-b",
+			"  ringleader serve run --data shop --served pages --experiment march --arm old=a --arm new=b",
 		Annotations: map[string]string{cli.FollowsRuns: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.TowersOnly {
