@@ -89,7 +89,7 @@ def measure_memory(binary: Path, run: Path, data: Path) -> str:
     return f"A server's start takes {mib[0]} MiB with one ranker, and {mib[1]} MiB with two arms."
 
 
-def measure_overload(binary: Path, run: Path, data: Path) -> list[list[str]]:
+def measure_overload(binary: Path, run: Path, data: Path, rounds: int) -> list[list[str]]:
     with start_server(binary, f"--ranker={run}", f"--data={data}") as (_, address):
 
         def send_load(rate: int, clients: int) -> Any:
@@ -97,17 +97,14 @@ def measure_overload(binary: Path, run: Path, data: Path) -> list[list[str]]:
             flags += [f"--rate={rate}", f"--clients={clients}"]
             return json.loads(shop.run_ringleader(binary, "bench", "serve", *flags))["loads"][0]
 
-        capacity = send_load(0, 4)
-        overload = send_load(round(OVERLOAD * capacity["answered_per_s"]), 1000)
+        at_capacity, overloaded = [], []
+        for _ in range(rounds):
+            at_capacity.append(send_load(0, 4))
+            overloaded.append(send_load(round(OVERLOAD * at_capacity[-1]["answered_per_s"]), 1000))
+    columns = ["answered_per_s", "refused", "failed", "p99_ms"]
     return [
-        [
-            title,
-            f"{x['answered_per_s']:.0f}",
-            str(x["refused"]),
-            str(x["failed"]),
-            f"{x['p99_ms']:.0f}",
-        ]
-        for title, x in [("its capacity", capacity), (f"{OVERLOAD} times that", overload)]
+        [title, *(f"{statistics.median(load[name] for load in loads):.0f}" for name in columns)]
+        for title, loads in [("its capacity", at_capacity), (f"{OVERLOAD} times that", overloaded)]
     ]
 
 
@@ -124,10 +121,11 @@ def main() -> None:
             data = shop.import_shop(binary, Path(folder), has_features)
             run = train_ranker(binary, data)
             rows.append(measure_log(binary, run, data, has_features, options.rounds))
-        loads = measure_overload(binary, run, data)
+        loads = measure_overload(binary, run, data, options.rounds)
         version = shop.run_ringleader(binary, "version").split()[1]
         parts = [
-            f"Measured on {datetime.date.today()}: {page.machine()}; Ringleader {version}.",
+            f"Measured on {datetime.date.today()}: {page.machine()}; Ringleader {version}. "
+            + f"Medians of {options.rounds} rounds.",
             page.format_table(["own features", "CPU ms", "with `--served`", "change"], rows),
             page.format_table(["load", "answers a second", "refused", "failed", "p99, ms"], loads),
             measure_memory(binary, run, data),
