@@ -27,7 +27,7 @@ import (
 // hashLog returns the hashes of one log's rows.
 type hashLog func(path string) ([]rowHash, error)
 
-// errNeedsOthers means that the rows of a log cannot be told from those of other sources.
+// errNeedsOthers means that the rows of a log cannot be told from other sources' rows.
 var errNeedsOthers = errors.New("the query also reads other sources")
 
 // checkDailyActions is checkCorrections for the logs of actions. db has just read the sources,

@@ -87,7 +87,7 @@ func (r *rowRecord) dropErased(rows []rowHash) []rowHash {
 	return slices.DeleteFunc(rows, func(row rowHash) bool { return r.erasedTags[uint32(row>>32)] })
 }
 
-// readOld returns the rows that the old data set has from a log, without those of erased users.
+// readOld returns the rows that the old data set has from a log, apart from erased users' rows.
 // isKnown is false if it has no such file, which a partial copy of a data set may also lack.
 func (r *rowRecord) readOld(ctx context.Context, name string) (rows []rowHash, isKnown bool, _ error) {
 	f, found := r.old[name]
@@ -163,7 +163,7 @@ func isBefore(log string, timeMS int64) bool {
 	return date.UnixMilli()+2*dayMS <= timeMS
 }
 
-// writeTo gives the files to the new data set in a folder, except those of expired days.
+// writeTo gives the files to the new data set in a folder, except for expired days.
 func (r *rowRecord) writeTo(ctx context.Context, w *dataset.Writer, dir string) error {
 	hasNewErasures := len(r.g.erased) > new(r.g.old.Meta()).ErasedUsers()
 	for _, name := range r.listNames() {

@@ -295,7 +295,7 @@ func TestServedNights(t *testing.T) {
 		}
 	}
 	if got := atOnce.Meta().Ranking.LabelRates[1]; counts["?"] == 0 || got != counts["1"]/(counts["0"]+counts["1"]) {
-		t.Errorf("the rate of buy is %g; want that of the known labels among %v", got, counts)
+		t.Errorf("the rate of buy is %g; want the share of the known labels among %v", got, counts)
 	}
 
 	o := servedOptions(log, lastDay)

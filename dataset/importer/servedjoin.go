@@ -155,7 +155,7 @@ func (db *database) loadServed(ctx context.Context, log *ServedLog, files []serv
 		return nil, err
 	}
 	// Of the answers to a repeated request, the first one counts: an earlier night may have added
-	// it. A user has one arm, so beside the pages of an assigned arm, those of a named one are
+	// it. A user has one arm, so beside the pages of an assigned arm, a named arm's pages are
 	// previews.
 	return slices.Sorted(maps.Keys(isLogged)), db.exec(ctx, fmt.Sprintf(`CREATE TABLE answers AS
 		SELECT file, received_us, %s AS u, time_ms AS t, request, experiment, shares, arm, lost_rows, failed_requests,

@@ -165,7 +165,7 @@ func (t timeline) readLabels(hour int32) labelTotals {
 	return labelTotals{t, firstHourOfDay(hour), t.rowBefore(firstHourOfDay(hour))[firstSum:]}
 }
 
-// smoothRate adds weight impressions with an average rate to those of the owner.
+// smoothRate adds weight impressions with an average rate to the owner's own.
 func (t *labelTotals) smoothRate(label int, weight, average float64) float64 {
 	sums := t.beforeDay
 	if windows := t.of.windowHours; windows != nil {

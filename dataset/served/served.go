@@ -37,7 +37,7 @@ type Page struct {
 	Request, Surface string
 	User             string // empty: the request has none
 	TimeMS           int64
-	// Experiment and Shares are those of the server. Shares is empty if the request has named its
+	// Experiment and Shares are the server's settings. Shares is empty if the request has named its
 	// arm, or has no user, since chance has then not chosen the arm.
 	Experiment, Shares, Arm string
 	Model, Ranker           string // digests of the states; empty without such a model

@@ -51,7 +51,7 @@ type Figure struct {
 	Count       int64   `json:"count"` // of the impressions with the label
 	PerUser     float64 `json:"per_user"`
 	Rate        float64 `json:"rate"`
-	// The lifts are those of PerUser and of Rate over the control. They are nil for the control,
+	// Lift and RateLift compare PerUser and Rate with the control. They are nil for the control,
 	// and if either arm has too few labels.
 	Lift     *Lift `json:"lift,omitempty"`
 	RateLift *Lift `json:"rate_lift,omitempty"`

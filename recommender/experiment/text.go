@@ -131,7 +131,7 @@ func (r *Report) HTML(w io.Writer) error {
 	}
 	t, err := template.New("report").Funcs(template.FuncMap{
 		"describeLift": describeLift,
-		// place is where a lift lies in the picture of its interval, whose middle is 0.
+		// place is the x of a lift in the picture of its interval, whose middle is 0.
 		"place": func(lift float64) string { return fmt.Sprintf("%.1f", 100+94*lift/widest) },
 	}).Parse(pageHTML)
 	if err != nil {

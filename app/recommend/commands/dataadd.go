@@ -52,7 +52,7 @@ now on. Otherwise the ranker's evaluation keeps its length, and moves to the las
 NEW shares the unchanged days of impressions with DATA, and remains complete without it.
 
 --served adds the pages that servers have logged as impressions, up to the day --until.
-Their labels come from the posted actions and from those of the data set, by --windows. A
+Their labels come from the posted actions and the data set's own, by --windows. A
 label is unknown until its window has closed, and a later call fills it in.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be

@@ -121,7 +121,7 @@ def read_calls(path: str) -> Iterator[Call]:
 
 
 def list_calls(folder: str) -> tuple[list[Call], bool]:
-    """Returns the calls of a job, without those of steps that it has had to repeat.
+    """Returns the calls of a job, and leaves out steps that it has had to repeat.
 
     It also tells whether the file was whole.
     """
