@@ -24,7 +24,8 @@ func (r *run) storeFiles(ctx context.Context) job.StoredFiles {
 	record, err := p.Opener.Stores.WriteCopy(ctx, p.Job.How.Store, p.Program.Copy)
 	if err != nil {
 		warning := project.WarnOfUnstored(err.Error())
-		r.report.Notes, r.report.warnings = append(r.report.Notes, warning), append(r.report.warnings, warning)
+		r.report.Notes = append(r.report.Notes, warning)
+		r.report.warnings = append(r.report.warnings, warning)
 		p.Show.Note(history.NotePrefix + warning)
 	} else if line := p.Program.Copy.Summarize(); line != "" {
 		p.Show.Note(line)

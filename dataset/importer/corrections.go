@@ -58,7 +58,10 @@ func (w *rankingWriter) checkDailyImpressions(ctx context.Context, g *growth) er
 		}
 		return w.db.readApart(ctx, w.o, func(apart *database, o *Options) ([]rowHash, error) {
 			t := w.table
-			t.sources, t.features, t.leftOut, t.isTimeChosen = []string{path}, slices.Clone(t.features), nil, t.time != ""
+			t.sources = []string{path}
+			t.features = slices.Clone(t.features)
+			t.leftOut = nil
+			t.isTimeChosen = t.time != ""
 			if err := apart.readImpressions(ctx, o, &t); err != nil {
 				return nil, err
 			}

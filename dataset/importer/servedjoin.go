@@ -119,7 +119,8 @@ func (db *database) loadServed(ctx context.Context, log *ServedLog, files []serv
 	if err != nil {
 		return nil, err
 	}
-	inTime, isLogged := fmt.Sprintf(" WHERE time_ms >= %d AND time_ms < %d", fromMS, endMS), map[string]bool{}
+	inTime := fmt.Sprintf(" WHERE time_ms >= %d AND time_ms < %d", fromMS, endMS)
+	isLogged := map[string]bool{}
 	err = log.eachBatch(ctx, files, served.PagesDir, db.dir, func(from string) error {
 		have, err := db.describeColumns(ctx, "("+from+")")
 		if err != nil {

@@ -28,7 +28,7 @@ const (
 	leastOfClass = 20
 	// mostBounds limits the ranges into which a number is divided.
 	mostBounds = 255
-	// A sample has at most so many impressions, and so many values of features.
+	// The limits of a sample: its impressions, and the feature values in all of them.
 	mostCompared, mostValues = 1 << 18, 1 << 23
 )
 
@@ -36,7 +36,7 @@ const (
 // drops half of the users.
 type featureSample struct {
 	rows   []sampledRow
-	halved int // the kept hashes begin with so many zero bits
+	halved int // the number of leading zero bits in every kept hash
 }
 
 type sampledRow struct {

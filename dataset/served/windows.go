@@ -56,7 +56,8 @@ func ParseWindows(list string) (windows []Window, _ error) {
 
 // String returns the window as ParseWindows reads it.
 func (w Window) String() string {
-	length, text := time.Duration(w.MS)*time.Millisecond, fmt.Sprintf("%s=%gs", w.Label, float64(w.MS)/1000)
+	length := time.Duration(w.MS) * time.Millisecond
+	text := fmt.Sprintf("%s=%gs", w.Label, float64(w.MS)/1000)
 	for _, unit := range []string{"m", "h", "d"} {
 		if length%units[unit] == 0 {
 			text = fmt.Sprintf("%s=%d%s", w.Label, length/units[unit], unit)

@@ -12,8 +12,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
-// readHistory gives a query the user's actions: those of the data set, the recent ones, and those
-// of the request.
+// readHistory collects a user's actions from the data set, the store of recent actions and the
+// request, and stores them in the query.
 func (c *catalogue) readHistory(q *query, r *Request, recalled recall) error {
 	if err := c.checkTime(r.TimeMS); err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
-// Edition is a data set with the models that read it. The fields are those of Options. It has
-// the same kinds of models as the first edition, and the same labels.
+// Edition is a data set with the models that read it. Its fields mean the same as in Options. It
+// has the same kinds of models as the first edition, and the same labels.
 type Edition struct {
 	Data    *dataset.Dataset
 	AsOfMS  int64
