@@ -88,7 +88,8 @@ func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
 			end.Failed = end.Failed && old.End.Failed
 			o.End = &end
 		}
-		if reflect.DeepEqual(old.End, o.End) {
+		o.AgreedAt = cmp.Or(old.AgreedAt, o.AgreedAt)
+		if reflect.DeepEqual(old.End, o.End) && old.AgreedAt == o.AgreedAt {
 			return nil // a job that only confirms a checkpoint leaves it as it is
 		}
 		writers = slices.Delete(writers, i, i+1)

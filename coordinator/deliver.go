@@ -81,7 +81,7 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 }
 
 func (l *leadership) newPreparation(j *logpb.Job, shards []int32, choosesStart bool) *rpcpb.Prepare {
-	p := &rpcpb.Prepare{JobId: j.Id, Spec: addWaivers(j), Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
+	p := &rpcpb.Prepare{JobId: j.Id, Spec: describeForWorkers(j), Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
 	p.HostProbe = j.Demand.GetHostProbe()
 	p.StoredFiles = describeStoredFiles(j)
 	if state.WaitsForPin(j) {
@@ -142,7 +142,7 @@ func changeAction(a schedule.Action) rpcpb.ChangeAction {
 
 func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Assign {
 	a := &rpcpb.Assign{
-		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: addWaivers(j),
+		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: describeForWorkers(j),
 		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
 		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"path"
@@ -64,6 +65,15 @@ func (p *Patterns) mergeNode(n *yaml.Node) error {
 
 // HasProject tells whether a folder belongs to the program: in place, or as an archive.
 func (p *Program) HasProject() bool { return p.Project != "" || p.Archive != "" }
+
+// WorkingDirectory returns the folder in which the program runs, or "" for its worker's. A script
+// has a Directory without asking for one, so its project comes first.
+func (p *Program) WorkingDirectory() string {
+	if p.Script {
+		return cmp.Or(p.Project, p.Directory)
+	}
+	return cmp.Or(p.Directory, p.Project)
+}
 
 // NameFile returns the name of a file in objections: its path from the program's folder, unless the
 // absolute one is shorter.

@@ -13,7 +13,8 @@ import (
 //
 //   - The preflight's are in Description.Objections. The command that opens the job passes them to
 //     CheckObjections. Workers ignore them, so a job that a cluster has accepted goes on.
-//   - Those to a trainer's arguments and callbacks end the loading, as an *Error.
+//   - Those to a trainer's arguments and callbacks end the loading, as an *Error. So do those to a
+//     machine's files and variables, whose waivers Python knows: see usercode/comparing.py.
 //   - Those that only the training shows fail the job, which keeps its state: see judgeLate.
 
 // preflightKinds are the objections that each opening with Options.Advise looks for.
@@ -59,7 +60,7 @@ func addWaivers(err error, p *job.Program) error {
 		return err
 	}
 	if left := p.Waivers().Check(failed.objections...); left != nil {
-		return &Error{Text: left.Error(), cause: left}
+		return &Error{Text: left.Error(), Local: failed.Local, cause: left}
 	}
 	return err
 }

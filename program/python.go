@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"embed"
+	"fmt"
 	"io/fs"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
@@ -43,7 +45,7 @@ func startPython(o *Options) (*pyproc.Process, error) {
 		return nil, err
 	}
 	in := pyproc.Interpreter{
-		Python: cmp.Or(o.Python, "python3"), Archive: archive, Dir: cmp.Or(o.What.Program.Project, o.What.Program.Directory), Log: o.Log,
+		Python: cmp.Or(o.Python, "python3"), Archive: archive, Dir: o.What.Program.WorkingDirectory(), Log: o.Log,
 		Env:     append(o.arithmetic.applyTo(environment(o.Environment)), "CUDA_VISIBLE_DEVICES="+visibleGPU(o)),
 		Sandbox: cmp.Or(o.Sandbox, sandbox.Unconfined(o.User)), Access: o.access,
 	}
@@ -65,7 +67,25 @@ func startPython(o *Options) (*pyproc.Process, error) {
 		in.Access.Variables = append(in.Access.Variables, o.replay.variables...)
 		in.Terminal = &pyproc.Terminal{Input: d.Input, Output: d.Output}
 	}
-	return pyproc.Start(o.processConfig(), in)
+	process, err := pyproc.Start(o.processConfig(), in)
+	if err != nil && in.Dir != "" && in.Dir == o.What.Program.Directory {
+		err = blameDirectory(err, in)
+	}
+	return process, err
+}
+
+// blameDirectory explains a failed start if the interpreter starts in another folder. The system
+// gives the same error for both, and the program's user may have fewer rights than this process.
+func blameDirectory(err error, in pyproc.Interpreter) error {
+	folder := in.Dir
+	in.Dir = "/"
+	process, elsewhere := pyproc.Start(pyproc.Config{}, in)
+	if elsewhere != nil {
+		return err
+	}
+	process.End()
+	return &Error{Local: true, Text: fmt.Sprintf("what.program.directory %s: the folder is missing on this machine, or the program's user may not enter it; "+
+		"want a folder on a disk that all workers share", printable.Escape(folder))}
 }
 
 // forkPython makes a copy of an interpreter. Only the copies use the GPU.

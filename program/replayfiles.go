@@ -106,7 +106,7 @@ func (r *replayFiles) findCaches(o *Options, temporary string) {
 		if rest, found := strings.CutPrefix(path, "~/"); found {
 			path = filepath.Join("/", values["HOME"], rest)
 		} else if !filepath.IsAbs(path) {
-			path, _ = filepath.Abs(filepath.Join(cmp.Or(w.Project, w.Directory), path))
+			path, _ = filepath.Abs(filepath.Join(w.WorkingDirectory(), path))
 		}
 		if _, err := os.Stat(path); err == nil {
 			admit(filepath.Clean(path))

@@ -60,8 +60,9 @@ func (p *Program) unpackCopy(ctx context.Context) error {
 	isReplay := o.Debug != nil && o.Debug.ReplayFolder != ""
 	o.served = &pyproc.ServeFilesRequest{
 		Always: o.OnlyStoredFiles || isReplay, StoredMs: o.Copy.Record.StoredMs, OnCluster: o.Copy.Record.OnCluster,
-		FindsOutputs: o.ListsUsage && !o.KeepsCopy,
+		FindsOutputs: o.ListsUsage && !o.KeepsCopy, Waived: append([]string{}, o.What.Program.ObjectionWaivers()...),
 	}
+	o.loadsInTurns = o.Debug == nil && o.Copy.LoadsInTurns() // a debugger may stop in the loading
 	if o.served.Tree, o.served.Index, err = o.Copy.Unpack(folder.Path); err == nil {
 		err = p.placeProgram()
 	}
@@ -72,10 +73,21 @@ func (p *Program) unpackCopy(ctx context.Context) error {
 	return o.Sandbox.Chown(folder.Path)
 }
 
-// placeProgram moves the program into the unpacked copy if it needs a folder that is gone.
+// serveFiles gives an interpreter the job's stored files, if it has any.
+func (l loader) serveFiles(ctx context.Context) error {
+	if l.options.served == nil {
+		return nil
+	}
+	return l.call(ctx, *l.options.served, nil)
+}
+
+// placeProgram moves the program into the unpacked copy if it needs a folder that is gone. A script
+// has a directory without asking for one, and a trained model must outlive its own. Any other
+// program needs the directory that its job names.
 func (p *Program) placeProgram() error {
 	c, served, w := p.options.Copy, p.options.served, &p.options.What.Program
 	folder := filepath.Dir(w.File)
+	needsDirectory := !w.Script && !served.Always
 	if w.File != c.Main { // the user has named the project's new place
 		served.MovedFrom, served.MovedTo = project.FindMove(filepath.Dir(c.Main), folder)
 	} else if isGone(folder) && (c.HasFurtherFiles() || cmp.Or(w.Project, w.Directory) != "") {
@@ -87,7 +99,7 @@ func (p *Program) placeProgram() error {
 		p.note(fmt.Sprintf("%s is missing or not accessible, so the program runs in a temporary folder with its stored files; "+
 			"what it writes there is dropped", printable.Escape(folder)))
 	}
-	if w.Directory == "" || !isGone(w.Directory) {
+	if w.Directory == "" || needsDirectory || !isGone(w.Directory) {
 		return nil
 	}
 	w.Directory = filepath.Join(served.Tree, filepath.Clean("/"+w.Directory))

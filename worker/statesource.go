@@ -80,6 +80,9 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 	}
 	if err == nil {
 		g.noteOtherClass(manifest)
+		if err := g.checkConfirmed(ctx, store, dir); err != nil {
+			return err
+		}
 	}
 	if err == nil && !g.isFork(st) {
 		if err := g.checkHostOfCheckpoint(manifest); err != nil {

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -39,6 +40,7 @@ func (g *generation) verifyGradients(ctx context.Context) error {
 		}
 	}
 	if len(differ) == 0 {
+		g.recordAgreement()
 		return nil
 	}
 	third, err := g.recomputeShards(ctx, 2, differ)
@@ -49,7 +51,7 @@ func (g *generation) verifyGradients(ctx context.Context) error {
 		return err
 	}
 	s := differ[0]
-	return g.blameForGradient(s, first[s], second[s], third[s])
+	return g.blameForGradient(ctx, s, first[s], second[s], third[s])
 }
 
 // recomputeShards computes the shards of the member that is `before` ranks before this one. If
@@ -84,7 +86,7 @@ func convertShards(numbers []int32) []ringleader.Shard {
 // blameForGradient returns a fault that names the member whose gradient of a shard is wrong. first
 // is the hash of the shard's owner, second and third are those of the two members after the owner.
 // In a gang of two the third hash is the owner's again, and can only show that the first was wrong.
-func (g *generation) blameForGradient(s ringleader.Shard, first, second, third int64) error {
+func (g *generation) blameForGradient(ctx context.Context, s ringleader.Shard, first, second, third int64) error {
 	owner := slices.IndexFunc(g.assign.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.Shards, int32(s)) })
 	fault := &allreduce.Fault{How: fmt.Sprintf("gradients of shard %d differ at step %d", s, g.replica.StateStep()+1)}
 	switch {
@@ -94,6 +96,9 @@ func (g *generation) blameForGradient(s ringleader.Shard, first, second, third i
 		fault.Culprit, fault.HasCulprit = ringleader.Rank((owner+1)%g.size), true
 	default:
 		fault.How += ", and no majority tells which is right"
+		if g.spotChecks.isOn {
+			return cmp.Or(g.judgeRepeatedDifference(ctx, owner), error(fault))
+		}
 	}
 	return fault
 }

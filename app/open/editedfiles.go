@@ -39,7 +39,7 @@ func (st Starter) checkContinuation(ctx context.Context, w job.What, opened *pro
 	found := project.ObjectToEdits(edited, c.URL)
 	found = append(found, checkpoints.ObjectToDataChanges(changes, &w.Program, project.AdviseOnEdits(c.URL))...)
 	waivers := w.Program.Waivers()
-	if st.files.Archive == "" { // else the workers compare the stored files
+	if st.TrainsHere { // else the waiver may be for the workers
 		warnings = append(warnings, waivers.NoteUnneeded(found, objection.File)...)
 	}
 	if st.TrainsHere {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/pins"
 )
@@ -28,7 +29,9 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	var notes strings.Builder
 	starter := Starter{Opener: o, JobOptions: JobOptions{files: r.Files, lacksFirstEpoch: r.LacksFirstEpoch}}
 	m, from, err := starter.OpenAtStart(ctx, &spec, newStartRequest(r), &notes)
-	if m == nil {
+	if m == nil && objection.List(err) != nil && IsOutOfReach(err) {
+		return job.Pin{}, errors.New(err.Error()) // an objection to this worker must not end the job
+	} else if m == nil {
 		return job.Pin{}, err
 	}
 	if err := o.Stores.CheckStore(ctx, spec); err != nil {
@@ -42,7 +45,6 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	pin := pins.Of(spec.What, from.URL, from.Step)
 	if opened := DescribeProgram(m); opened != nil {
 		pin.HostProbe = opened.HostProbe
-		pin.Folders = opened.Folders
 	}
 	pin.Continues, pin.Notes = from.Continues, strings.Join(slices.Concat(m.Notes(), from.Notes, from.Warnings), "\n")
 	if err == nil {

@@ -129,7 +129,6 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 	if options.ListsUsage {
 		p.CaptureFiles(selected, began)
 	}
-	p.RecordFolders()
 	return programModel{p.ModelTensors(), p.Description}, nil
 }
 

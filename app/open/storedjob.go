@@ -33,9 +33,6 @@ func (o Opener) ReadStoredRun(ctx context.Context, set []string, r StartRequest)
 	if files != nil {
 		files.Record.OnCluster = false // the new job's leader decides that
 	}
-	if files != nil && (now.Config != was.Config || now.Env != was.Env) {
-		files.Record.Folders = job.WorkingFolders{} // a new setting may name another relative path
-	}
 	return spec, files, notes, err
 }
 

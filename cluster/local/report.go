@@ -171,6 +171,12 @@ func (r *Report) Print(w io.Writer) error {
 			fmt.Fprintf(w, "best          %s\n", printable.Escape(best))
 		}
 	}
+	for _, e := range slices.Backward(r.job.GetEvents()) {
+		if e.Detail.GetKind() == history.KindCompared && len(r.Trace) > 0 {
+			fmt.Fprintf(w, "compared      %s between workers\n", e.Detail.Result)
+			break
+		}
+	}
 	fmt.Fprintf(w, "state digest  %s\ncheckpoint    %s\n", r.StateDigest, r.Checkpoint)
 	if r.page != "" {
 		fmt.Fprintf(w, "report        %s\n", r.page)

@@ -13,11 +13,8 @@ import (
 // failure the run trains from the files on disk.
 func (r *run) storeFiles(ctx context.Context) job.StoredFiles {
 	p := r.plan
-	if p.Program == nil {
+	if p.Program == nil || p.Program.Copy == nil {
 		return job.StoredFiles{}
-	}
-	if p.Program.Copy == nil {
-		return job.StoredFiles{Folders: p.Program.Folders}
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(p.Job.How.Deadlines.Store))
 	defer cancel()
@@ -30,7 +27,6 @@ func (r *run) storeFiles(ctx context.Context) job.StoredFiles {
 	} else if line := p.Program.Copy.Summarize(); line != "" {
 		p.Show.Note(line)
 	}
-	record.Folders = p.Program.Folders
 	p.start.Origin.Files = project.RecordInStore(record) // for a replay before the first checkpoint
 	return record
 }

@@ -16,6 +16,7 @@ what:
     # include: [configs]   # further files and folders to upload
 {{- else}}
     # project: .           # all *.py files below this folder are uploaded with the job
+    # directory: .         # where relative paths start, on a disk that the workers share
 {{- end}}
 {{- if .Environment}}
     # Workers install these packages with uv.

@@ -26,6 +26,7 @@ const (
 	KindWorkerUnable      = "worker_unable"
 	KindPathBroken        = "path_broken"
 	KindPathMended        = "path_mended"
+	KindCompared          = "compared"
 	KindDispute           = "dispute"
 	KindPauseRequested    = "pause_requested"
 	KindPauseWithdrawn    = "pause_withdrawn"

@@ -18,6 +18,12 @@ const NotePrefix = "note: "
 // Note has what a worker has noticed about a job.
 func Note(text string) Line { return Line{Detail{Kind: KindNote}, NotePrefix + text} }
 
+// Compared says how often the members of a program's gang have compared their gradients, as in
+// "3 steps".
+func Compared(steps string) Line {
+	return Line{Detail{Kind: KindCompared, Result: steps}, "the workers have compared their gradients in " + steps}
+}
+
 // WorkerSlow says that a member needs more seconds for a shard than the others.
 func WorkerSlow(worker, host string, step int64, seconds, usual float64) Line {
 	return Line{

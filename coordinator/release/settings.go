@@ -49,6 +49,10 @@ func RecordNeed(d *logpb.Demand, s *job.Spec) {
 		d.MinLevel = int32(V014)
 		d.MinLevelSetting = fmt.Sprintf("what.program.corrections: %s", later)
 	}
+	if p := &s.What.Program; p.Directory != "" && !p.Script && Level(d.MinLevel) < V014 {
+		d.MinLevel = int32(V014)
+		d.MinLevelSetting = fmt.Sprintf("what.program.directory: %.100s", p.Directory)
+	}
 	// Earlier releases read the field, but would count these names in the job's digest.
 	if names := s.What.Program.ObjectionWaivers(); len(names) > 0 && Level(d.MinLevel) < Objections {
 		d.MinLevel = int32(Objections)

@@ -16,6 +16,12 @@ type Kind string
 const (
 	// File: a file has other content than the one that the run was trained with.
 	File Kind = "file:NAME"
+	// Variable: a worker lacks an environment variable that the program had at its submission.
+	Variable Kind = "variable:NAME"
+	// Disagreement: two workers compute different gradients for the same examples.
+	Disagreement Kind = "worker-disagreement"
+	// UnconfirmedSteps: a checkpoint has steps of workers that have then disagreed.
+	UnconfirmedSteps Kind = "unconfirmed-steps"
 	// ForkEpochs: a fork would miscount its epochs, or lose its place in ordered data.
 	ForkEpochs Kind = "fork-epochs"
 	// OtherHost: a machine computes other results than the one that has trained the state.
@@ -84,7 +90,7 @@ const (
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
 // that waives it would get another digest.
 var kinds = []Kind{
-	File, ForkEpochs, OtherHost, OtherImport, PartialModel, ExposedBackup,
+	File, Variable, Disagreement, UnconfirmedSteps, ForkEpochs, OtherHost, OtherImport, PartialModel, ExposedBackup,
 
 	UnequalShares, FailedRequests, LostRows,
 

@@ -50,8 +50,6 @@ func Report(p job.Pin, m *rpcpb.Prepared) {
 	m.DataVersion = int32(p.DataVersion)
 	m.FirstEpochStep, m.FirstEpochAfter = p.FirstEpoch.Step, p.FirstEpoch.After
 	m.HostProbe = p.HostProbe
-	m.OpenedIn = p.Folders.Opened
-	m.RelativePaths = p.Folders.Paths
 	for _, t := range listTexts(new(job.What), &p, m) {
 		*t.message = *t.pin
 	}

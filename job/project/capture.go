@@ -25,13 +25,18 @@ const (
 
 // Usage is what a program has used while it was loaded. All paths are absolute.
 type Usage struct {
-	Directory string            // the working directory
-	Modules   []string          // that it imports or may import, and that are not installed
-	Siblings  []string          // the other modules of the packages in its folder
-	Compiled  []string          // the code of editable packages with compiled extensions
-	Read      []string          // other files
-	Relative  []string          // those that it has named from Directory
-	Written   []string          // its outputs: see usercode/accesses.py
+	Directory string   // the working directory
+	Modules   []string // that it imports or may import, and that are not installed
+	Siblings  []string // the other modules of the packages in its folder
+	Compiled  []string // the code of editable packages with compiled extensions
+	Read      []string // other files
+	Relative  []string // those that it has named from Directory
+	Written   []string // its outputs
+	Built     []string // those of Written that it has made anew
+	// Changed has the files that have changed before their first read, and whether a child process
+	// was alive at that time.
+	Changed   map[string]bool
+	ReadsBack bool              `json:"reads_back"` // see Index
 	Listed    []string          // folders
 	Replaced  map[string][]byte // what it has read in the files that have changed since
 	Packages  map[string]Package
@@ -89,52 +94,48 @@ func Capture(l Loading) (*Copy, []string) {
 	for _, name := range sortByCrowding(l.Read) {
 		c.addRead(name)
 	}
+	c.addBuilt()
 	return c.finishCapture()
 }
 
 // CaptureTracked is Capture for a program that this machine does not load. The copy has the Python
-// files that git tracks below the program's folder.
+// files that git tracks below the program's folder, and the data of their packages.
 func CaptureTracked(program job.Program, now time.Time) (*Copy, []string) {
 	l := Loading{Program: program, Began: now, HasSecret: func(string) bool { return false }}
 	c := beginCapture(&l)
 	if err := cmp.Or(c.git.own.refusal, c.git.own.failure); err != nil {
 		return c.Copy, []string{WarnOfUnstored(fmt.Sprintf("git cannot say which of them it tracks (%s)", summarizeFailure(err)))}
 	}
-	modules := slices.DeleteFunc(c.git.listTrackedBelow(path.Dir(program.File)), func(name string) bool {
-		return path.Ext(name) != ".py" || c.isHidden(name) || !c.git.isTracked(name)
+	names := slices.DeleteFunc(c.git.listTrackedBelow(path.Dir(program.File)), func(name string) bool {
+		return path.Ext(name) != ".py" && !c.isPackageData(name) || c.isHidden(name) || !c.git.isTracked(name)
 	})
-	c.git.findWithheld(modules)
-	for _, name := range sortByCrowding(modules) {
-		c.storeFile(name, roleModule)
+	c.git.findWithheld(names)
+	for _, name := range sortByCrowding(names) {
+		if path.Ext(name) == ".py" {
+			c.storeFile(name, roleModule)
+		}
+	}
+	for _, name := range sortByCrowding(names) {
+		c.addRead(name)
 	}
 	return c.finishCapture()
 }
 
+// isPackageData reports whether a file lies in a package below the program's folder.
+func (c *capture) isPackageData(name string) bool {
+	folder := path.Dir(name)
+	return folder != path.Dir(c.Main) && (c.git.isTracked(folder+"/__init__.py") || c.isPackageData(folder))
+}
+
 func beginCapture(l *Loading) *capture {
 	c := &capture{Copy: beginCopy(l), loading: l, git: newRepositories(l.Program.File)}
+	c.findOutputs()
 	if !l.KeepsBase {
 		c.dropOutputs()
 	}
 	_, size := c.Files().Size()
 	c.room = MaxBytes - indexRoom - int(size)
 	return c
-}
-
-// dropOutputs removes the files of the base that the loading has replaced, so that workers read
-// them from the disk too.
-func (c *capture) dropOutputs() {
-	for _, name := range c.loading.Written {
-		if name = c.nameFile(name); name == c.Main {
-			continue
-		}
-		if c.Roles[name] != "" && isBelow(name, c.Project) {
-			c.Project = ""
-		}
-		delete(c.files, name)
-		delete(c.Roles, name)
-		delete(c.Compared, name)
-		delete(c.Listings, path.Dir(name))
-	}
 }
 
 func (c *capture) finishCapture() (*Copy, []string) {
@@ -165,6 +166,7 @@ func beginCopy(l *Loading) *Copy {
 	c.Directory = cmp.Or(c.Directory, c.nameFile(l.Directory))
 	c.Roles = maps.Collect(maps.All(c.Roles)) // unlike maps.Clone, it never returns nil
 	c.Compared = maps.Collect(maps.All(c.Compared))
+	c.Built = maps.Collect(maps.All(c.Built))
 	c.Packages = maps.Collect(maps.All(c.Packages))
 	c.Listings = maps.Collect(maps.All(c.Listings))
 	c.Roles[c.Main] = roleMain
@@ -250,16 +252,19 @@ func (c *capture) addRead(name string) {
 		c.overflow = append(c.overflow, name)
 		return
 	}
-	if _, isReplaced := c.loading.Replaced[name]; !isReplaced {
-		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxRead {
-			return
-		}
+	if _, isReplaced := c.loading.Replaced[name]; !isReplaced && !isSmall(name) {
+		return
 	}
 	if c.git.isTracked(name) {
 		c.storeFile(name, roleRead)
 	} else if c.isNear(c.nameFile(name)) {
 		c.compareFile(name)
 	}
+}
+
+func isSmall(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Mode().IsRegular() && info.Size() <= maxRead
 }
 
 // isHidden does not count hidden folders that contain the program.
@@ -285,28 +290,31 @@ func (c *capture) isNew(name string) bool {
 }
 
 func (c *capture) storeFile(name string, role Role) {
-	if c.git.isWithheld(name) {
-		if c.isNew(c.nameFile(name)) {
-			c.withheld = append(c.withheld, c.nameFile(name))
-		}
-		c.compareFile(name)
+	if !c.isNew(c.nameFile(name)) {
 		return
 	}
-	content, isReplaced := c.loading.Replaced[name]
-	if name = c.nameFile(name); !c.isNew(name) {
+	content, err := c.loading.readFile(name)
+	if err != nil {
+		return // the program cannot read it either
+	}
+	if c.git.isWithheld(name) && !c.git.hasContent(name, content) {
+		c.withheld = append(c.withheld, c.nameFile(name))
+		c.compareFile(name)
 		return
 	}
 	var mode os.FileMode
 	if info, err := os.Stat(name); err == nil {
 		mode = info.Mode()
 	}
-	if !isReplaced {
-		var err error
-		if content, err = os.ReadFile(name); err != nil {
-			return // the program cannot read it either
-		}
+	c.storeContent(c.nameFile(name), newFile(content, mode), role)
+}
+
+// readFile returns a file as the program has read it.
+func (u *Usage) readFile(name string) ([]byte, error) {
+	if content, isReplaced := u.Replaced[name]; isReplaced {
+		return content, nil
 	}
-	c.storeContent(name, newFile(content, mode), role)
+	return os.ReadFile(name)
 }
 
 func (c *capture) storeContent(name string, f file, role Role) {

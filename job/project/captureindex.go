@@ -32,7 +32,7 @@ func (c *capture) completeIndex() {
 		}
 	}
 	for _, name := range l.Relative {
-		if name = c.nameFile(name); !isBelow(name, c.Directory) && c.hashRecorded(name) != "" {
+		if name = c.nameFile(name); c.Compared[name] != "" || !isBelow(name, c.Directory) && c.Roles[name] != "" {
 			c.Relative = append(slices.Clip(c.Relative), name)
 		}
 	}

@@ -8,13 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,7 +26,7 @@ const indexName = ".ringleader-files.json"
 // Role says why a file is stored, which decides when a program reads the copy.
 type Role string
 
-// The first three always come from the copy. The others do during loading, a replay and an export.
+// The first three always come from the copy. The others do except in hooks and evaluations.
 const (
 	roleMain     Role = "main"
 	roleModule   Role = "module"
@@ -51,10 +48,15 @@ type Index struct {
 	Link       string `json:"link,omitempty"`
 	LinkTarget string `json:"link_target,omitempty"`
 
-	Roles    map[string]Role    `json:"roles"`
-	Compared map[string]string  `json:"compared,omitempty"` // SHA-256 of files that are not stored
-	Relative []string           `json:"relative,omitempty"` // files that were named from Directory
-	Packages map[string]Package `json:"packages,omitempty"` // by name
+	Roles    map[string]Role   `json:"roles"`
+	Compared map[string]string `json:"compared,omitempty"` // SHA-256 of files that are not stored
+	// Built is Compared for the files that the loading has made. A worker may make others, but must
+	// not read those of an earlier job.
+	Built      map[string]string  `json:"built,omitempty"`
+	HasOutputs bool               `json:"has_outputs,omitempty"` // the loading has written any file
+	ReadsBack  bool               `json:"reads_back,omitempty"`  // it has also used or removed one of them
+	Relative   []string           `json:"relative,omitempty"`    // files that were named from Directory
+	Packages   map[string]Package `json:"packages,omitempty"`    // by name
 	// Listings has the stored files of listed folders, in the order of the disk.
 	Listings map[string][]string `json:"listings,omitempty"`
 	// Landmarks are unstored paths by whose existence programs find the top of their repository.
@@ -171,42 +173,14 @@ func (c *Copy) Unpack(dir string) (tree, index string, err error) {
 		return "", "", err
 	}
 	text, _ := json.Marshal(c.Index) // its types have no errors
-	files := c.Files()
-	if err := errors.Join(files.Unpack(root), os.WriteFile(index, text, 0o644)); err != nil {
+	if err := errors.Join(c.Files().Unpack(root), os.WriteFile(index, text, 0o644)); err != nil {
 		return "", "", err
 	}
-	unpackedTime := chooseUnpackedTime(files)
-	err = filepath.WalkDir(tree, func(name string, _ fs.DirEntry, err error) error {
-		// The time of the last access stays, or a cleaner of /tmp would remove the file.
-		return cmp.Or(err, os.Chtimes(name, time.Time{}, unpackedTime))
-	})
-	return tree, index, err
-}
-
-// chooseUnpackedTime returns the time of all unpacked files, which is in 1980. With today's, a
-// program would take its caches for outdated, and rebuild them in the user's folder from old
-// content. The time depends on the files, or a cache that knows a file by its time and size would
-// serve one copy with the content of another.
-func chooseUnpackedTime(files *Project) time.Time {
-	const seconds = 360 * 24 * 60 * 60
-	hash, _ := strconv.ParseUint(files.Digest()[:16], 16, 64) // a digest is in hex
-	// A zip file, such as a wheel, cannot have a time before 1980 in any time zone.
-	return time.Date(1980, time.January, 3, 0, 0, int(hash%seconds), 0, time.UTC)
-}
-
-// ListUnstored returns the files and folders among names that a copy cannot stand in for, those
-// with few others like them first. The copy may be nil.
-func ListUnstored(c *Copy, names []string) []string {
-	if c == nil {
-		return sortByCrowding(names)
-	}
-	isStored := map[string]bool{}
 	for name := range c.files {
-		for ; !isStored[name]; name = path.Dir(name) {
-			isStored[name] = true
-		}
+		// The time of the last access stays, or a cleaner of /tmp would remove the file.
+		err = cmp.Or(err, os.Chtimes(filepath.Join(tree, name), time.Time{}, c.findTime(name)))
 	}
-	return slices.DeleteFunc(sortByCrowding(names), func(name string) bool { return isStored[c.nameFile(name)] })
+	return tree, index, err
 }
 
 // CollectFrom is Collect with the files of a copy. It reads the project's folder if the copy is

@@ -2,7 +2,10 @@ package project
 
 import (
 	"cmp"
+	"crypto/sha1"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -14,7 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// repository is a git clone, or a folder that only has a .gitignore.
+// repository is a git clone, or a folder that only has a .gitignore or an unreadable .git.
 type repository struct {
 	top     string // without links; empty: git has no say about these files
 	isClone bool
@@ -28,8 +31,9 @@ type repositories struct {
 	byFolder map[string]*repository
 	real     map[string]string // folders without their links
 	tracked  map[string]bool   // by own and its submodules
+	blobs    map[string]string // the ids of tracked files' contents
 	ignored  map[string]bool
-	filtered map[string]bool // in a refused clone: with a filter, which may decrypt them
+	filtered map[string]bool // outside of an opened clone: with a filter, which may decrypt them
 	withheld map[string]bool // see findWithheld
 }
 
@@ -37,7 +41,7 @@ func newRepositories(main string) *repositories {
 	r := &repositories{
 		byFolder: map[string]*repository{}, real: map[string]string{},
 		tracked: map[string]bool{}, ignored: map[string]bool{}, filtered: map[string]bool{},
-		withheld: map[string]bool{},
+		withheld: map[string]bool{}, blobs: map[string]string{},
 	}
 	r.own = r.findRepository(path.Dir(r.listWays(main)[0]))
 	if !r.own.isClone {
@@ -53,15 +57,17 @@ func newRepositories(main string) *repositories {
 
 // readIndex returns the files that a clone tracks, and withholds those with a skip flag.
 func (r *repositories) readIndex(top string) (names []string, _ error) {
-	list, err := runGit(top, "ls-files", "-z", "-v", "--recurse-submodules")
+	list, err := runGit(top, "ls-files", "-z", "-v", "--stage", "--recurse-submodules")
 	for entry := range strings.SplitSeq(list, "\x00") {
-		tag, name, _ := strings.Cut(entry, " ")
-		if name == "" {
+		head, name, _ := strings.Cut(entry, "\t")
+		fields := strings.Fields(head) // tag, mode, id and stage
+		if len(fields) != 4 {
 			continue
 		}
 		name = path.Join(top, name)
 		names = append(names, name)
-		if tag == "S" || tag != strings.ToUpper(tag) { // skip-worktree, or assume-unchanged
+		r.blobs[name] = fields[2]
+		if tag := fields[0]; tag == "S" || tag != strings.ToUpper(tag) { // skip-worktree, or assume-unchanged
 			r.withheld[name] = true
 		}
 	}
@@ -91,8 +97,16 @@ func (r *repositories) findWithheld(names []string) {
 	}
 }
 
-// isWithheld reports whether git never gets a file's content as it is on disk, because the file has
-// a skip flag or a filter other than lfs. People keep their keys in such files.
+// hasContent reports whether git's index has exactly these bytes for a file.
+func (r *repositories) hasContent(name string, content []byte) bool {
+	ways := r.listWays(name)
+	blob := fmt.Appendf(nil, "blob %d\x00%s", len(content), content)
+	id := r.blobs[ways[len(ways)-1]]
+	return id == fmt.Sprintf("%x", sha1.Sum(blob)) || id == fmt.Sprintf("%x", sha256.Sum256(blob))
+}
+
+// isWithheld reports whether git may not get a file's content as it is on disk, because the file
+// has a skip flag or a filter that may encrypt it. People keep their keys in such files.
 func (r *repositories) isWithheld(name string) bool {
 	return slices.ContainsFunc(r.listWays(name), func(way string) bool { return r.withheld[way] })
 }
@@ -130,7 +144,8 @@ func (r *repositories) findRepository(folder string) *repository {
 	}
 	found := &repository{}
 	if has(".git") {
-		found = &repository{top: folder, isClone: true}
+		_, unreadable := findCommonGitDir(folder) // as in a work tree without its clone
+		found = &repository{top: folder, isClone: unreadable == nil}
 	} else if folder != path.Dir(folder) {
 		found = r.findRepository(path.Dir(folder))
 	}
@@ -173,9 +188,9 @@ func (r *repositories) askStandIn(repo *repository, names []string) error {
 		if err := s.copyRules(repo.top); err != nil {
 			return cmp.Or(repo.refusal, err)
 		}
-		if err := findFiltered(r.filtered, repo.top, names, s.listOptions(repo.top)...); err != nil {
-			return err
-		}
+	}
+	if err := findFiltered(r.filtered, repo.top, names, s.listOptions(repo.top)...); err != nil {
+		return err
 	}
 	return r.findIgnored(repo.top, names, s.listOptions(repo.top)...)
 }
@@ -191,11 +206,11 @@ func (r *repositories) findIgnored(top string, names []string, options ...string
 	return err
 }
 
-// findFiltered adds the files with a filter other than lfs to a set.
+// findFiltered adds the files with a filter other than those for large files to a set.
 func findFiltered(filtered map[string]bool, top string, names []string, options ...string) error {
 	list, err := feedGit(top, strings.Join(names, "\x00"), append(options, "check-attr", "-z", "--stdin", "filter")...)
 	for entry := range slices.Chunk(strings.Split(list, "\x00"), 3) { // path, attribute and value
-		if len(entry) == 3 && !slices.Contains([]string{"unspecified", "unset", "lfs"}, entry[2]) {
+		if len(entry) == 3 && !slices.Contains([]string{"unspecified", "unset", "lfs", "annex"}, entry[2]) {
 			filtered[entry[0]] = true
 		}
 	}

@@ -18,6 +18,4 @@ const (
 	// OfOutputs names files that a loading has written while its copy differed from the disk. Later
 	// loadings may find them, and so not repeat the warning.
 	OfOutputs WarningKind = "outputs"
-	// OfDirectory: the program runs in another working directory. A summary leaves it out.
-	OfDirectory WarningKind = "directory"
 )

@@ -12,7 +12,6 @@ func EncodeRecord(r job.StoredFiles) *rpcpb.StoredFiles {
 	}
 	return &rpcpb.StoredFiles{
 		Archive: r.Archive, Count: int32(r.Count), StoredMs: r.StoredMs, Commit: r.Commit, Dirty: r.Dirty, OnCluster: r.OnCluster,
-		OpenedIn: r.Folders.Opened, ResumedIn: r.Folders.Resumed, RelativePaths: r.Folders.Paths,
 	}
 }
 
@@ -23,7 +22,6 @@ func DecodeRecord(m *rpcpb.StoredFiles) job.StoredFiles {
 	}
 	return job.StoredFiles{
 		Archive: m.Archive, Count: int(m.Count), StoredMs: m.StoredMs, Commit: m.Commit, Dirty: m.Dirty, OnCluster: m.OnCluster,
-		Folders: job.WorkingFolders{Opened: m.OpenedIn, Resumed: m.ResumedIn, Paths: m.RelativePaths},
 	}
 }
 

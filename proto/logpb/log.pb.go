@@ -10,11 +10,12 @@
 package logpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -3838,7 +3839,7 @@ type StoredFiles struct {
 	Commit    string                 `protobuf:"bytes,4,opt,name=commit,proto3" json:"commit,omitempty"`                         // of the program's git repository; empty: unknown
 	Dirty     bool                   `protobuf:"varint,5,opt,name=dirty,proto3" json:"dirty,omitempty"`                          // the files were not those of the commit
 	OnCluster bool                   `protobuf:"varint,6,opt,name=on_cluster,json=onCluster,proto3" json:"on_cluster,omitempty"` // the leader sets it, except in a local run
-	// See job.WorkingFolders.
+	// Only entries of earlier versions have these three fields, which nothing reads.
 	OpenedIn      string `protobuf:"bytes,180,opt,name=opened_in,json=openedIn,proto3" json:"opened_in,omitempty"`
 	ResumedIn     string `protobuf:"bytes,181,opt,name=resumed_in,json=resumedIn,proto3" json:"resumed_in,omitempty"`
 	RelativePaths string `protobuf:"bytes,182,opt,name=relative_paths,json=relativePaths,proto3" json:"relative_paths,omitempty"`

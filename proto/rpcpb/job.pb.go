@@ -9,11 +9,12 @@
 package rpcpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -2631,17 +2632,13 @@ func (x *Progress) GetComputeShare() float64 {
 // StoredFiles names the copy of a program's files. It does not decide whether a submission is a
 // repeat.
 type StoredFiles struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Archive   string                 `protobuf:"bytes,1,opt,name=archive,proto3" json:"archive,omitempty"`                       // URL of the copy; empty: only the git state is known
-	Count     int32                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`                          // of the files, including the program's own
-	StoredMs  int64                  `protobuf:"varint,3,opt,name=stored_ms,json=storedMs,proto3" json:"stored_ms,omitempty"`    // when the submitter began to load the program
-	Commit    string                 `protobuf:"bytes,4,opt,name=commit,proto3" json:"commit,omitempty"`                         // of the program's git repository; empty: unknown
-	Dirty     bool                   `protobuf:"varint,5,opt,name=dirty,proto3" json:"dirty,omitempty"`                          // the files were not those of the commit
-	OnCluster bool                   `protobuf:"varint,6,opt,name=on_cluster,json=onCluster,proto3" json:"on_cluster,omitempty"` // the leader sets it, except in a local run
-	// See job.WorkingFolders.
-	OpenedIn      string `protobuf:"bytes,180,opt,name=opened_in,json=openedIn,proto3" json:"opened_in,omitempty"`
-	ResumedIn     string `protobuf:"bytes,181,opt,name=resumed_in,json=resumedIn,proto3" json:"resumed_in,omitempty"`
-	RelativePaths string `protobuf:"bytes,182,opt,name=relative_paths,json=relativePaths,proto3" json:"relative_paths,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Archive       string                 `protobuf:"bytes,1,opt,name=archive,proto3" json:"archive,omitempty"`                       // URL of the copy; empty: only the git state is known
+	Count         int32                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`                          // of the files, including the program's own
+	StoredMs      int64                  `protobuf:"varint,3,opt,name=stored_ms,json=storedMs,proto3" json:"stored_ms,omitempty"`    // when the submitter began to load the program
+	Commit        string                 `protobuf:"bytes,4,opt,name=commit,proto3" json:"commit,omitempty"`                         // of the program's git repository; empty: unknown
+	Dirty         bool                   `protobuf:"varint,5,opt,name=dirty,proto3" json:"dirty,omitempty"`                          // the files were not those of the commit
+	OnCluster     bool                   `protobuf:"varint,6,opt,name=on_cluster,json=onCluster,proto3" json:"on_cluster,omitempty"` // the leader sets it, except in a local run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2716,27 +2713,6 @@ func (x *StoredFiles) GetOnCluster() bool {
 		return x.OnCluster
 	}
 	return false
-}
-
-func (x *StoredFiles) GetOpenedIn() string {
-	if x != nil {
-		return x.OpenedIn
-	}
-	return ""
-}
-
-func (x *StoredFiles) GetResumedIn() string {
-	if x != nil {
-		return x.ResumedIn
-	}
-	return ""
-}
-
-func (x *StoredFiles) GetRelativePaths() string {
-	if x != nil {
-		return x.RelativePaths
-	}
-	return ""
 }
 
 var File_rpcpb_job_proto protoreflect.FileDescriptor
@@ -2959,7 +2935,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\rshard_seconds\x18\v \x03(\x01R\fshardSeconds\x12\x14\n" +
 	"\x05steps\x18\f \x01(\x03R\x05steps\x12\x1c\n" +
 	"\tevaluates\x18\r \x01(\bR\tevaluates\x12#\n" +
-	"\rcompute_share\x18d \x01(\x01R\fcomputeShare\"\x8d\x02\n" +
+	"\rcompute_share\x18d \x01(\x01R\fcomputeShare\"\xaf\x01\n" +
 	"\vStoredFiles\x12\x18\n" +
 	"\aarchive\x18\x01 \x01(\tR\aarchive\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x05R\x05count\x12\x1b\n" +
@@ -2967,11 +2943,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x06commit\x18\x04 \x01(\tR\x06commit\x12\x14\n" +
 	"\x05dirty\x18\x05 \x01(\bR\x05dirty\x12\x1d\n" +
 	"\n" +
-	"on_cluster\x18\x06 \x01(\bR\tonCluster\x12\x1c\n" +
-	"\topened_in\x18\xb4\x01 \x01(\tR\bopenedIn\x12\x1e\n" +
-	"\n" +
-	"resumed_in\x18\xb5\x01 \x01(\tR\tresumedIn\x12&\n" +
-	"\x0erelative_paths\x18\xb6\x01 \x01(\tR\rrelativePaths*\xc9\x01\n" +
+	"on_cluster\x18\x06 \x01(\bR\tonClusterJ\x06\b\xb4\x01\x10\xb7\x01*\xc9\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +

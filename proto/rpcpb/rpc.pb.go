@@ -9,11 +9,12 @@
 package rpcpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1933,8 +1934,6 @@ type Prepared struct {
 	ProgramHost     string       `protobuf:"bytes,150,opt,name=program_host,json=programHost,proto3" json:"program_host,omitempty"`                // what.program.host
 	HostProbe       string       `protobuf:"bytes,151,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"`                      // with pin: as in SubmitJobRequest
 	Corrections     string       `protobuf:"bytes,170,opt,name=corrections,proto3" json:"corrections,omitempty"`                                   // what.program.corrections
-	OpenedIn        string       `protobuf:"bytes,180,opt,name=opened_in,json=openedIn,proto3" json:"opened_in,omitempty"`                         // with pin: as in StoredFiles
-	RelativePaths   string       `protobuf:"bytes,181,opt,name=relative_paths,json=relativePaths,proto3" json:"relative_paths,omitempty"`          // with pin: as in StoredFiles
 	DataVersion     int32        `protobuf:"varint,190,opt,name=data_version,json=dataVersion,proto3" json:"data_version,omitempty"`               // what.data_version
 	Encoding        string       `protobuf:"bytes,191,opt,name=encoding,proto3" json:"encoding,omitempty"`                                         // what.ranker.encoding
 	Objections      string       `protobuf:"bytes,200,opt,name=objections,proto3" json:"objections,omitempty"`                                     // with error: as in Detail
@@ -2145,20 +2144,6 @@ func (x *Prepared) GetHostProbe() string {
 func (x *Prepared) GetCorrections() string {
 	if x != nil {
 		return x.Corrections
-	}
-	return ""
-}
-
-func (x *Prepared) GetOpenedIn() string {
-	if x != nil {
-		return x.OpenedIn
-	}
-	return ""
-}
-
-func (x *Prepared) GetRelativePaths() string {
-	if x != nil {
-		return x.RelativePaths
 	}
 	return ""
 }
@@ -3935,7 +3920,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1e\n" +
 	"\n" +
 	"objections\x18\x04 \x01(\tR\n" +
-	"objections\"\x8c\b\n" +
+	"objections\"\xd6\a\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3970,16 +3955,14 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fprogram_host\x18\x96\x01 \x01(\tR\vprogramHost\x12\x1e\n" +
 	"\n" +
 	"host_probe\x18\x97\x01 \x01(\tR\thostProbe\x12!\n" +
-	"\vcorrections\x18\xaa\x01 \x01(\tR\vcorrections\x12\x1c\n" +
-	"\topened_in\x18\xb4\x01 \x01(\tR\bopenedIn\x12&\n" +
-	"\x0erelative_paths\x18\xb5\x01 \x01(\tR\rrelativePaths\x12\"\n" +
+	"\vcorrections\x18\xaa\x01 \x01(\tR\vcorrections\x12\"\n" +
 	"\fdata_version\x18\xbe\x01 \x01(\x05R\vdataVersion\x12\x1b\n" +
 	"\bencoding\x18\xbf\x01 \x01(\tR\bencoding\x12\x1f\n" +
 	"\n" +
 	"objections\x18\xc8\x01 \x01(\tR\n" +
 	"objections\x12)\n" +
 	"\x10first_epoch_step\x18\xc9\x01 \x01(\x03R\x0efirstEpochStep\x12+\n" +
-	"\x11first_epoch_after\x18\xca\x01 \x01(\x03R\x0ffirstEpochAfter\"\xbc\x06\n" +
+	"\x11first_epoch_after\x18\xca\x01 \x01(\x03R\x0ffirstEpochAfterJ\x06\b\xb4\x01\x10\xb5\x01J\x06\b\xb5\x01\x10\xb6\x01\"\xbc\x06\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +

@@ -30,6 +30,8 @@ type Model struct {
 	// HostProbe describes the arithmetic of a program's CPU, for checkpoints. It may be empty.
 	HostProbe string
 
+	// LoadsInTurns says that the workers of a machine open the source one after another.
+	LoadsInTurns bool
 	// SharedMemory says that other processes compute the gradients: parameters and gradients must
 	// lie in memory which they can map. See device.Sharer.
 	SharedMemory bool

@@ -13,21 +13,11 @@ type ServeFilesRequest struct {
 	// See job.StoredFiles.
 	StoredMs  int64 `json:"stored_ms"`
 	OnCluster bool  `json:"on_cluster"`
-	// FindsOutputs reads a stored file from the disk if it is no module, and changes before its
-	// first read. The new job's copy will lack it.
-	FindsOutputs bool `json:"finds_outputs"`
+	// FindsOutputs reads a stored file from the disk if it is no module, and a child process may
+	// have changed it before its first read. The new job's copy will lack it.
+	FindsOutputs bool     `json:"finds_outputs"`
+	Waived       []string `json:"waived"` // the job's waivers of objections
 }
 
 // Op implements Request.
 func (ServeFilesRequest) Op() string { return "serve_files" }
-
-// EnterDirectoryRequest makes the interpreter change to the first of Folders that has all Paths,
-// unless its working directory has them. It comes before a ServeFilesRequest. A second one changes
-// nothing, and reports whether the first choice is outdated.
-type EnterDirectoryRequest struct {
-	Paths   []string `json:"paths"`
-	Folders []string `json:"folders"`
-}
-
-// Op implements Request.
-func (EnterDirectoryRequest) Op() string { return "enter_directory" }

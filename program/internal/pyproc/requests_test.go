@@ -23,7 +23,7 @@ var allRequests = []Request{
 	adoptRequest{},
 	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{}, RecountRequest{},
 	InspectRequest{}, BindRequest{}, GradientRequest{}, EncodeRequest{}, ReadRequest{}, AddShardsRequest{},
-	EnterDirectoryRequest{}, ServeFilesRequest{}, DivertWritesRequest{}, ExamineShardRequest{}, ExamineExamplesRequest{}, OmitExamplesRequest{},
+	ServeFilesRequest{}, DivertWritesRequest{}, ExamineShardRequest{}, ExamineExamplesRequest{}, OmitExamplesRequest{},
 	ForeseeRequest{}, BlankRequest{}, MeasureRequest{}, SettleRequest{}, ProcessorRequest{}, OfferFilesRequest{}, PlaceFilesRequest{},
 	StartRequest{}, DryRunRequest{}, RowsRequest{}, UpdateRequest{}, HashRequest{}, HashTablesRequest{}, DumpRequest{},
 	HashStateRequest{}, EvaluateHereRequest{}, LoadRequest{}, ConstantsRequest{}, EvaluateRequest{}, ExportRequest{},

@@ -21,9 +21,6 @@ class Code:
     file = ""  # of the program
     folder = ""  # empty: the program has only its file
     is_project = False  # the folder is what.program.project
-    usual_directory = ""  # the working directory in which the process has started
-    first_choice: str | None = None  # the folder of the first answer of enter_directory
-    moved_to = ""  # that folder without symbolic links; empty: the program has stayed
     called = ""  # the function that this process has called last
 
 

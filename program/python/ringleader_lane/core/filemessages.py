@@ -14,17 +14,7 @@ class ServeFilesRequest(TypedDict):
     stored_ms: int
     on_cluster: bool
     finds_outputs: bool
-
-
-class EnterDirectoryRequest(TypedDict):
-    paths: list[str]
-    folders: list[str]
-
-
-class Entered(TypedDict):
-    folder: str  # empty: the working directory stays
-    missing: str  # a path that the earlier one lacks
-    outdated: bool  # a head start has run its imports in another folder
+    waived: list[str]
 
 
 class Package(TypedDict):
@@ -44,6 +34,8 @@ class Index(TypedDict, total=False):
     link_target: str
     roles: dict[str, str]
     compared: dict[str, str]
+    built: dict[str, str]
+    has_outputs: bool
     relative: list[str]
     packages: dict[str, Package]
     landmarks: list[str]
@@ -61,6 +53,9 @@ class Usage(TypedDict):
     read: list[str]
     relative: list[str]
     written: list[str]
+    built: list[str]
+    changed: dict[str, bool]
+    reads_back: bool
     listed: list[str]
     replaced: dict[str, str]
     packages: dict[str, Package]

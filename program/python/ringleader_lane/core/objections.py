@@ -30,8 +30,8 @@ class Objections:
 class Objected(Refused):
     """The program cannot be opened any further before its job waives some objections."""
 
-    def __init__(self, objections: list[Objection]) -> None:
-        super().__init__(". ".join(map(describe_objection, objections)))
+    def __init__(self, objections: list[Objection], local: bool = False) -> None:
+        super().__init__(". ".join(map(describe_objection, objections)), local=local)
         self.objections = objections
 
 

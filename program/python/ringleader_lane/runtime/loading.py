@@ -7,6 +7,8 @@ import sys
 from collections.abc import Iterator
 
 from ..core.seeds import seed_imports
+from ..usercode.caches import backdate_outputs, warn_of_outputs
+from ..usercode.comparing import raise_objections
 from ..usercode.paths import watch_paths
 from ..usercode.stored import stored
 from ..usercode.variables import count_reads
@@ -34,5 +36,10 @@ def watch_inputs() -> Iterator[None]:
     with stored.serve_all(), watch_paths(), count_reads():
         try:
             yield
+        except Exception:
+            raise_objections()  # a missing variable is the likely cause
+            raise
         finally:  # a loading that fails may have written files too
-            stored.warn_of_outputs()
+            with stored.patches.suspend_patches():
+                backdate_outputs()
+                warn_of_outputs()

@@ -26,7 +26,7 @@ from ..core.errors import (
     is_local,
     print_trace,
 )
-from ..core.filemessages import EnterDirectoryRequest, Entered, ServeFilesRequest
+from ..core.filemessages import ServeFilesRequest
 from ..core.gpu import is_gpu_broken
 from ..core.loanmessages import AdoptRequest
 from ..core.messages import (
@@ -51,8 +51,8 @@ from ..scripts.opening import hash_examples
 from ..usercode.blame import describe_error
 from ..usercode.bytecode import Compilations
 from ..usercode.diversion import divert_writes
+from ..usercode.mappings import mark_mapped
 from ..usercode.modules import add_to_path
-from ..usercode.paths import enter_directory
 from ..usercode.stored import stored
 from ..usercode.storedimports import serve_imports
 from ..usercode.storedreads import may_store_data, needs_redirection, serve_reads
@@ -60,6 +60,9 @@ from ..usercode.variables import JOB_ID, has_asked_for_job
 from ..usercode.world import World
 
 Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
+# These requests get all stored files. Hooks and evaluate may keep a tracked file up to date, such as
+# a best score, and so read the disk.
+COMPUTING = "inspect", "measure", "read", "add_shards", "gradient", "encode"
 
 
 def main() -> None:
@@ -93,11 +96,6 @@ class Opener:
     def divert_writes(self, request: DivertWritesRequest) -> Empty:
         divert_writes(request["folder"], request["writable"], request["caches"])
         return {}
-
-    def enter_directory(self, request: EnterDirectoryRequest) -> Entered:
-        """May also come at the gate."""
-        with stored.patches.suspend_patches():
-            return enter_directory(request["paths"], request["folders"])
 
     def serve_files(self, request: ServeFilesRequest) -> Empty:
         """May also come at the gate."""
@@ -150,6 +148,7 @@ class Opener:
 
     def model(self, request: ModelRequest) -> LeftOpen:
         self.program.open_network(request)
+        mark_mapped()
         importlib.import_module(".lane", __package__)  # once for all copies
         self.heritage = Heritage(self.control.socket.fileno())
         outlive_parent()
@@ -334,6 +333,7 @@ def serve(
         if request is None:
             return
         broken = False
+        stored.is_computing = request["op"] in COMPUTING
         try:
             reply = find_method(request["op"])(request, *files)
         except BaseException as error:  # SystemExit too

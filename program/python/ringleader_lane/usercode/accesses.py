@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import contextlib
 import os
+import resource
 import stat
 import time
 
@@ -38,21 +39,37 @@ def read_content(path: str, limit: int | None = None) -> bytes | None:
         return None
 
 
-def read_stamp(path: str) -> object:
-    """Returns a value that changes with a file's content, or None if it is no regular file."""
-    try:
-        status = os.stat(path)
-    except (OSError, ValueError):
-        return None
-    if not stat.S_ISREG(status.st_mode):
-        return None
-    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
-
-
 def classify_path(path: str) -> tuple[str, int]:
     """Returns a file's kind: its extension and its depth. A number is no extension."""
     extension = os.path.splitext(path)[1]
     return extension if extension[1:2].isalpha() else "", path.count("/")
+
+
+class Children:
+    """Finds the times at which this process has had a child, as exactly as it is asked."""
+
+    def __init__(self) -> None:
+        self.times: list[tuple[int, int]] = []  # beginnings and ends, in nanoseconds
+        self.looked = time.clock_gettime_ns(FILE_CLOCK)
+        self.faults = resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt  # of ended ones
+
+    def look(self) -> None:
+        since, before = self.looked, self.faults
+        self.looked = time.clock_gettime_ns(FILE_CLOCK)
+        self.faults = resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt
+        try:
+            os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        except ChildProcessError:
+            if self.faults == before:
+                return
+        if self.times and self.times[-1][1] >= since:
+            since = self.times.pop()[0]
+        self.times.append((since, time.time_ns()))
+
+    def may_have_changed(self, status: os.stat_result) -> bool:
+        """Goes by the ctime, since `cp -p` and tar keep an old mtime."""
+        self.look()
+        return any(since <= status.st_ctime_ns <= until for since, until in self.times)
 
 
 class Accesses:
@@ -68,13 +85,15 @@ class Accesses:
         self.read: set[str] = set()
         self.written: set[str] = set()
         self.listed: set[str] = set()
-        self.relative: set[str] = set()  # files and folders that were named from that directory
-        # Those of read that have changed during the loading, before their first read. Native code
-        # and child programs write files without an audit event.
-        self.generated: set[str] = set()
-        # Files that were unchanged when the program set their mode or owner, or linked to them.
-        # These calls move a file's ctime, so only its mtime tells of a later change.
-        self.restamped: set[str] = set()
+        self.relative: set[str] = set()  # those of read that were named from that directory
+        # Those of written that it has made anew, without reading them first: caches, for example.
+        self.built: set[str] = set()
+        self.private: list[str] = []  # the folders that tempfile has made, with a final slash
+        # Those of read that have changed during the loading, before their first read, and whether
+        # a child process was alive then. Native code and children write without an audit event.
+        self.changed: dict[str, bool] = {}
+        self.examined: set[str] = set()  # by stat; only storedreads.py sees that
+        self.children = Children()
         self.count = 0  # of the paths that add_path has added
         self.kinds = collections.Counter[tuple[str, int]]()
         # The user may edit a file between the program's read and the end of the loading.
@@ -85,6 +104,7 @@ class Accesses:
         with contextlib.suppress(FileNotFoundError):  # it has been removed
             self.directory = os.getcwd()
         self.began = time.clock_gettime_ns(FILE_CLOCK)
+        self.children = Children()
         self.room = MAX_REMEMBERED if stores_files else 0
 
     def add_path(self, paths: set[str], path: str) -> bool:
@@ -106,7 +126,9 @@ class Accesses:
         """Raises OSError for the read of a missing file, which does not count as the first one."""
         path = make_absolute(name)
         if flags & WRITING:
-            self.add_path(self.written, path)
+            is_anew = flags & os.O_TRUNC and path not in self.read
+            if self.add_path(self.written, path) and is_anew and not path.startswith("/dev/"):
+                self.built.add(path)
             return
         if path in self.read:
             return
@@ -115,21 +137,12 @@ class Accesses:
             return
         if self.is_relative(name):
             self.relative.add(path)
-        if not path.endswith(".py") and self.has_changed(path, status):
-            self.generated.add(path)
-        elif self.room and self.kinds[classify_path(path)] <= FEW:
+        if not path.endswith(".py") and status.st_ctime_ns >= self.began:
+            is_childs = self.children.may_have_changed(status)
+            if is_childs or self.began <= status.st_mtime_ns <= time.time_ns():
+                self.changed[path] = is_childs
+        if self.room and self.kinds[classify_path(path)] <= FEW:
             self.remember_content(path)
-
-    def has_changed(self, path: str, status: os.stat_result) -> bool:
-        """Tells whether a file has changed during the loading. `cp -p` and tar keep an old mtime."""
-        changed = status.st_mtime_ns if path in self.restamped else status.st_ctime_ns
-        return self.began <= changed <= time.time_ns()
-
-    def record_restamping(self, name: str) -> None:
-        """Is called before a call that moves a file's ctime and leaves its content alone."""
-        path = make_absolute(name)
-        if path not in self.read and not self.has_changed(path, os.stat(path)):
-            self.add_path(self.restamped, path)
 
     def remember_content(self, path: str) -> None:
         """Gives no file more than a part of the remaining room, so that small ones always fit."""
@@ -139,12 +152,20 @@ class Accesses:
             self.room -= len(content)
 
     def record_listing(self, name: str) -> None:
-        path = make_absolute(name)
-        if self.add_path(self.listed, path) and self.is_relative(name):
-            self.relative.add(path)
+        self.add_path(self.listed, make_absolute(name))
 
     def list_outputs(self) -> set[str]:
-        return self.written | self.generated
+        """Also has the files that someone else may have edited during the loading."""
+        return self.written | self.changed.keys()
+
+    def reads_back(self, mapped: set[str]) -> bool:
+        """Tells whether the loading has used or removed a file that another one would write too."""
+        shared = (p for p in (*self.built, *self.changed) if not p.startswith(tuple(self.private)))
+        return any(
+            path in self.read or os.path.realpath(path) in mapped or not os.path.exists(path)
+            for path in shared
+            if not path.endswith(".lock")
+        )
 
 
 accesses = Accesses()

@@ -17,6 +17,7 @@ from ..core.errors import Code, Refused
 from ..core.filemessages import Import
 from ..core.gate import pass_gate
 from .accesses import accesses
+from .comparing import compare_late_import
 from .imports import describe_loose, list_imports, parse_imports
 from .ownership import is_own, is_portable
 from .stored import stored
@@ -57,7 +58,7 @@ class Modules:
         if path == self.file or not is_portable(path):
             return
         text = stored.read_file(path)
-        stored.compare_late_import(path)
+        compare_late_import(path)
         if not is_own(path):
             self.outside[path] = text
             return

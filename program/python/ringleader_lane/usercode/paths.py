@@ -10,18 +10,17 @@ import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ..core.errors import Code
-from ..core.filemessages import DataFile, Entered
-from .accesses import WRITING, accesses, make_absolute
+from ..core.filemessages import DataFile
+from .accesses import accesses
 from .filehashes import add_hashes
 from .imports import STANDARD
+from .mappings import spare_mapped
 from .ownership import find_caller, is_installed
 from .stored import stored
 
 MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
 LISTINGS = "os.listdir", "os.scandir"
-RESTAMPINGS = "os.chmod", "os.chown", "os.link", "os.setxattr", "os.removexattr"
 CODE = (".py", ".pyc", ".so")
 KERNEL_FOLDERS = "/proc/", "/sys/"
 SYSTEM_FOLDERS = ("/etc/", "/run/secrets/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
@@ -37,13 +36,16 @@ def watch_paths() -> Iterator[None]:
 
     def record(event: str, arguments: tuple[Any, ...]) -> None:
         if event == "os.rename":
-            record_access("open", os.fsdecode(arguments[1]), os.O_WRONLY)
-        elif event in RESTAMPINGS and isinstance(arguments[0], (str, os.PathLike)):
-            record_access(event, os.fsdecode(arguments[0]), 0)
+            record_access("open", os.fsdecode(arguments[1]), os.O_WRONLY | os.O_TRUNC)
+        elif event == "tempfile.mkdtemp":
+            accesses.private.append(os.path.join(os.path.abspath(os.fsdecode(arguments[0])), ""))
         elif event in EVENTS and isinstance(arguments[0], (str, os.PathLike)):
             path = os.fsdecode(arguments[0])
             if stored.is_own_access(path):
                 return
+            if event == "open" and arguments[2] & os.O_TRUNC:
+                with stored.patches.suspend_patches():
+                    spare_mapped(path)
             record_access(event, path, arguments[2] if event == "open" else 0)
             is_code = path.endswith(CODE) or is_installed(path + "/") or path in sys.path
             if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
@@ -51,22 +53,6 @@ def watch_paths() -> Iterator[None]:
                 seen_paths[path] = seen_paths.get(path, False) or not only_writes
                 if event == "open" and arguments[2] & (os.O_CREAT | os.O_TRUNC):
                     written_paths.add(path)
-
-    with audit_events(record):
-        yield
-
-
-@contextlib.contextmanager
-def watch_relative_reads() -> Iterator[None]:
-    """Surrounds the reading of examples, whose files are no part of the loading."""
-
-    def record(event: str, arguments: tuple[Any, ...]) -> None:
-        if event != "open" or not isinstance(arguments[0], (str, os.PathLike)):
-            return
-        name = os.fsdecode(arguments[0])
-        with contextlib.suppress(OSError, ValueError):
-            if accesses.is_relative(name) and not arguments[2] & WRITING:
-                accesses.add_path(accesses.relative, make_absolute(name))
 
     with audit_events(record):
         yield
@@ -97,6 +83,7 @@ def add_audit_hook() -> Any:
 
 def record_access(event: str, path: str, flags: int) -> None:
     """Is called by the audit hook, and must not fail the program's call."""
+    accesses.children.look()
     if is_installed(path) or "__pycache__" in path or path.startswith(KERNEL_FOLDERS):
         return
     with contextlib.suppress(OSError, ValueError), stored.patches.suspend_patches():
@@ -104,8 +91,6 @@ def record_access(event: str, path: str, flags: int) -> None:
             accesses.record_open(path, flags)
         elif event in LISTINGS and "<frozen importlib" not in find_caller(2).path:
             accesses.record_listing(path)
-        elif event in RESTAMPINGS:
-            accesses.record_restamping(path)
 
 
 def advise_relative() -> str:
@@ -114,46 +99,9 @@ def advise_relative() -> str:
         if not os.path.isabs(path):
             return (
                 f"; it looks at {path!r}, and a relative path begins at {os.getcwd()}: "
-                "want an absolute one, or one that begins at __file__"
+                "want one that begins at __file__, or its folder in what.program.directory"
             )
     return ""
-
-
-def list_relative() -> list[str]:
-    """Returns what the program needs in its working directory, and the stored files lack."""
-    needed = accesses.relative - accesses.list_outputs() - {accesses.directory}
-    unstored = (p for p in needed if not stored.find_role(p) and p not in stored.children)
-    return sorted(filter(os.path.exists, unstored))
-
-
-def enter_directory(paths: list[str], folders: list[str]) -> Entered:
-    """Changes to the first folder that has all relative paths, unless the usual one does.
-
-    A head start is asked again after its imports. Those may have used the working directory, or
-    changed it, so the second call only reports whether the first choice still holds.
-    """
-    if Code.first_choice is not None:
-        entered = choose_directory(Code.usual_directory, paths, folders)
-        entered["outdated"] = entered["folder"] != Code.first_choice
-        return entered
-    with contextlib.suppress(FileNotFoundError):  # it has been removed
-        Code.usual_directory = os.getcwd()
-    # The program may have inherited a folder that it cannot reach by its absolute path.
-    entered = choose_directory(os.curdir, paths, folders)
-    Code.first_choice = entered["folder"]
-    if entered["folder"]:
-        os.chdir(entered["folder"])
-        os.environ["PWD"] = entered["folder"]
-        Code.moved_to = os.getcwd()
-    return entered
-
-
-def choose_directory(usual: str, paths: list[str], folders: list[str]) -> Entered:
-    missing = [path for path in paths if not os.path.exists(os.path.join(usual, path))]
-    for folder in folders if missing else ():
-        if all(os.path.exists(os.path.join(folder, path)) for path in paths):
-            return {"folder": folder, "missing": missing[0], "outdated": False}
-    return {"folder": "", "missing": "", "outdated": False}
 
 
 def list_read() -> list[str]:

@@ -11,18 +11,17 @@ import contextlib
 import hashlib
 import json
 import os
-from collections.abc import Collection, Iterable, Iterator
+import time
+from collections.abc import Iterator
 
-from ..core.errors import Code, list_some
+from ..core.errors import Code
 from ..core.filemessages import FileWarning, Index, ServeFilesRequest
-from .accesses import accesses, read_content, read_stamp
+from .accesses import accesses, read_content
 from .diversion import PathPatches
 
 MAX_LINKED = 1000  # entries of a folder that link_neighbours handles
 CODE_ROLES = "main", "module"
 STEADY_ROLES = *CODE_ROLES, "included"  # these come from the copy after the loading too
-DIFFERS = "the job's files differ"
-INCLUDE = "what.program.include gives all workers the same content"
 
 
 def is_below(path: str, folder: str) -> bool:
@@ -34,9 +33,16 @@ def move_path(path: str, old: str, new: str) -> str:
     return os.path.normpath(f"{new}/{path[len(old) :]}") if old and is_below(path, old) else path
 
 
+def shorten_path(path: str, main: str) -> str:
+    """Is Program.NameFile of package job."""
+    return min(path, os.path.relpath(path, os.path.dirname(main)), key=len)
+
+
 class StoredPatches(PathPatches):
     def may_concern(self, arguments: tuple[object, ...]) -> bool:
         """Passes over a read of a file that has none of the stored names, as in most data sets."""
+        if stored.is_loading:
+            return True
         if not arguments or not isinstance(path := arguments[0], str) or "/.." in path:
             return True
         folder, _, name = path.rpartition("/")
@@ -60,8 +66,10 @@ class StoredFiles:
         self.folders: dict[str, str] = {}  # the recorded path of each of those live folders
         self.names: set[str] = set()  # of the children of all folders
         self.verdicts: dict[str, tuple[object, bool]] = {}  # of `differs`, with the file's stamp
-        self.first_stamps: dict[str, object] = {}  # of unread files that may prove to be outputs
+        self.unread: set[str] = set()  # the files that may still prove to be outputs
+        self.edit_times: dict[str, int] = {}  # of the live files for which a copy has been read
         self.is_loading = False
+        self.is_computing = False  # examples or gradients
         self.patches = StoredPatches()
         self.warnings: list[FileWarning] = []  # that the worker has not got yet
         self.named: set[str] = set()
@@ -71,7 +79,7 @@ class StoredFiles:
         with open(request["index"], "rb") as file:
             self.index = json.load(file)
         self.roles = self.index["roles"]
-        self.compared = self.index.get("compared", {})
+        self.compared = self.index.get("built", {}) | self.index.get("compared", {})
         for path in (*self.roles, *self.compared):
             self.add_path(path, path)
         if request["moved_to"]:
@@ -85,7 +93,7 @@ class StoredFiles:
         with contextlib.suppress(FileNotFoundError):  # the working directory has been removed
             self.mount_directory(os.getcwd())
         watched = self.recorded if request["finds_outputs"] else {}
-        self.first_stamps = {live: read_stamp(live) for live in watched if not live.endswith(".py")}
+        self.unread = {live for live in watched if not live.endswith(".py")}
 
     def mount(self, recorded: str, live: str) -> None:
         """Makes the files at or below a recorded path appear at a live one."""
@@ -154,10 +162,12 @@ class StoredFiles:
             return os.path.isdir(folder)
 
     def is_in_project(self, live: str) -> bool:
-        """Tells whether a folder with stored files is inside the program's folder or repository."""
+        """Tells whether a folder with stored files is in the program's repository or packages."""
         if Code.folder and is_below(live, Code.folder):
             return True
-        return any(is_below(self.folders[live], top) for top in self.list_tops())
+        packages = self.index.get("packages", {}).values()
+        tops = (*self.list_tops(), *(place for p in packages for place in p["places"]))
+        return any(is_below(self.folders[live], top) for top in tops)
 
     def list_tops(self) -> list[str]:
         """Returns the recorded paths of the program's folder and of its repository."""
@@ -170,14 +180,14 @@ class StoredFiles:
         return "" if not role or self.is_output(live) else role
 
     def is_output(self, live: str) -> bool:
-        if live in self.first_stamps:
-            with self.patches.suspend_patches():
-                if read_stamp(live) not in (self.first_stamps[live], None):
+        if live in self.unread and self.is_loading:
+            with self.patches.suspend_patches(), contextlib.suppress(OSError):
+                if accesses.children.may_have_changed(os.stat(live)):
                     accesses.written.add(live)
         return live in accesses.written
 
     def serves_all(self) -> bool:
-        return self.is_loading or self.request["always"]
+        return self.is_loading or self.is_computing or self.request["always"]
 
     def serves(self, live: str) -> bool:
         """Tells whether a file must have its stored content at this time."""
@@ -214,16 +224,26 @@ class StoredFiles:
         return changed < self.request["stored_ms"] * 10**6 and os.access(live, os.R_OK)
 
     def is_machines_own(self, live: str) -> bool:
-        """Tells whether a file that differs does so on purpose, like a list of local paths."""
-        return self.request["on_cluster"] and self.is_older(live)
+        """Tells whether the job lets each worker have its own version, as of a list of paths."""
+        is_waived = self.name_objection(self.recorded.get(live, live)) in self.request["waived"]
+        return is_waived and self.request["on_cluster"] and self.is_older(live)
+
+    def needs_copy(self, live: str) -> bool:
+        if not self.serves(live) or not self.differs(live):
+            return False
+        return self.find_role(live) in STEADY_ROLES or not self.is_machines_own(live)
 
     def choose_file(self, live: str) -> str | None:
         """Returns the copy if it must be read instead of a live file. Patches are suspended."""
-        if not self.serves(live) or not self.differs(live):
+        if not self.needs_copy(live):
             return None
-        if self.find_role(live) not in STEADY_ROLES and self.is_machines_own(live):
-            return None
-        return self.name_copy(self.recorded[live])
+        copy = self.name_copy(self.recorded[live])
+        if live not in self.edit_times:
+            with contextlib.suppress(OSError):  # see findTime in job/project for a missing file
+                self.edit_times[live] = os.stat(live).st_mtime_ns
+                now = time.time_ns()  # a cache may have been built from the edit
+                os.utime(copy, ns=(now, now))
+        return copy
 
     def hash_package(self, name: str) -> str:
         """Returns the submitter's hash of a stored package, unless its unstored code differs."""
@@ -242,64 +262,21 @@ class StoredFiles:
         expected = self.compared[self.recorded[live]]
         return content is not None and hashlib.sha256(content).hexdigest() != expected
 
-    def compare_unstored(self, imported: Iterable[str]) -> None:
-        """Warns of the files that the job only compares, and that differ."""
-        if not self.compared:
-            return
-        with self.patches.suspend_patches():
-            used = {*accesses.read, *imported} - accesses.written
-            unstored = {live for live, path in self.recorded.items() if path in self.compared}
-            self.warn_of_content(filter(self.has_other_hash, used & unstored))
-            present = {self.recorded[live] for live in unstored if os.access(live, os.F_OK)}
-        absent = (path for path in self.compared.keys() - present if not path.endswith(".py"))
-        self.warn("this machine lacks {}, which the program read at its submission", absent)
+    def warn_of_content(self, live: str) -> None:
+        text = f"the program reads other content in {self.name_file(live)} than at its submission"
+        self.warn(live, f"{text}; what.program.include gives all workers the same content")
 
-    def compare_late_import(self, live: str) -> None:
-        """Is compare_unstored for a module that is imported after the loading."""
-        is_compared = self.recorded.get(live) in self.compared and live not in accesses.written
-        if is_compared and not self.is_loading and self.has_other_hash(live):
-            self.warn_of_content([live])
+    def warn(self, subject: str, text: str) -> None:
+        """Adds a note, unless the subject has had one."""
+        if subject not in self.named:
+            self.named.add(subject)
+            self.warnings.append({"kind": "files", "text": f"the job's files differ: {text}"})
 
-    def warn_of_outputs(self) -> None:
-        """Names what a loading has left in the user's folders, perhaps made from old content."""
-        if not self.roles:
-            return
-        folders = {*map(self.name_live, self.list_tops()), Code.folder, accesses.directory}
-        folders = {f for f in folders if f not in ("", "/") and not is_below(f, self.name_copy(""))}
-        with self.patches.suspend_patches():
-            outputs = filter(os.path.isfile, accesses.list_outputs() - self.named)
-            left = [path for path in outputs if any(is_below(path, f) for f in folders)]
-            if left and any(map(self.hides_edit, self.recorded)):
-                text = (
-                    f"{DIFFERS} from those on disk, and the program has written "
-                    f"{self.name_files(left)} while it loaded from its stored files; "
-                    "remove any cache among them before you train with today's files"
-                )
-                self.warnings.append({"kind": "outputs", "text": text})
+    def name_file(self, live: str) -> str:
+        return shorten_path(live, self.name_live(self.index["main"]))
 
-    def hides_edit(self, live: str) -> bool:
-        """Tells whether the copy stands in for a file that the user has edited or removed."""
-        is_usual_place = live == self.name_live(self.recorded[live])
-        has_content = self.find_role(live) != "marker"
-        return (
-            has_content
-            and (is_usual_place or os.path.exists(live))
-            and bool(self.choose_file(live))
-        )
-
-    def warn_of_content(self, paths: Iterable[str]) -> None:
-        self.warn("the program reads other content in {} than at its submission", paths)
-
-    def warn(self, text: str, paths: Iterable[str]) -> None:
-        """Adds a note whose text has {} for the paths. Each path is named once."""
-        if new := set(paths) - self.named:
-            text = f"{DIFFERS}: {text.format(self.name_files(new))}; {INCLUDE}"
-            self.warnings.append({"kind": "files", "text": text})
-
-    def name_files(self, paths: Collection[str]) -> str:
-        self.named.update(paths)
-        folder = os.path.dirname(self.name_live(self.index["main"]))
-        return list_some([min(p, os.path.relpath(p, folder), key=len) for p in sorted(paths)])
+    def name_objection(self, recorded: str) -> str:
+        return "file:" + shorten_path(recorded, self.index["main"])
 
     @contextlib.contextmanager
     def serve_all(self) -> Iterator[None]:

@@ -8,14 +8,14 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Sequence
-from importlib.machinery import FileFinder, ModuleSpec, SourceFileLoader
+from importlib.machinery import FileFinder, ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import spec_from_file_location
 from types import ModuleType
 
 from ..core.patching import ask_later_finders
 from .accesses import read_content
-from .ownership import is_installed
-from .stored import stored
+from .ownership import is_installed, is_own
+from .stored import is_below, move_path, stored
 
 
 def find_stored(name: str, stem: str) -> ModuleSpec | None:
@@ -39,11 +39,11 @@ class PackageFinder:
         self.packages = dict(stored.index.get("packages", {}))
 
     def find_spec(
-        self, name: str, _path: Sequence[str] | None = None, _target: ModuleType | None = None
+        self, name: str, path: Sequence[str] | None = None, _target: ModuleType | None = None
     ) -> ModuleSpec | None:
         package = self.packages.get(name)
         if package is None:
-            return None
+            return None if path or "directory" in stored.index else self.find_twin(name)
         usual = ask_later_finders(self, name, None)
         places = list(map(stored.name_live, package["places"]))
         own = find_stored(name, places[0].removesuffix(".py"))
@@ -60,6 +60,24 @@ class PackageFinder:
             return usual
         # Later on, the program may have changed sys.path to get another module of that name.
         return own if package["loaded"] and stored.is_loading else usual
+
+    def find_twin(self, name: str) -> ModuleSpec | None:
+        """Returns this machine's own package if the stored one has nothing else.
+
+        A submitter that has not loaded the program stores only what git tracks. So its package
+        may lack extensions or generated files.
+        """
+        usual = ask_later_finders(self, name, None)
+        if not usual or not usual.parent or not stored.find_role(usual.origin or ""):
+            return None
+        others = [p for p in sys.path if not is_own(os.path.abspath(p) + "/")]
+        twin = PathFinder.find_spec(name, others)
+        if not twin or not twin.parent or not twin.origin:
+            return None
+        here, there = os.path.dirname(str(usual.origin)), os.path.dirname(twin.origin)
+        files = (live for live in stored.recorded if is_below(live, here) and stored.serves(live))
+        is_equal = all(stored.read_file(f) == read_content(move_path(f, here, there)) for f in files)
+        return twin if is_equal else None
 
 
 def is_other_checkout(found: str, expected: str) -> bool:

@@ -14,7 +14,7 @@ from importlib.machinery import SourceFileLoader
 from types import ModuleType
 
 from ..core.patching import AfterImport, Patches, identify, rebind_functions, replace_attributes
-from .accesses import WRITING, accesses, make_absolute
+from .accesses import MAX_PATHS, WRITING, accesses, make_absolute
 from .aliases import patch_aliases
 from .diversion import IMITATIONS, PATCHES, Arguments, Entries, Function, Path, imitate
 from .stored import CODE_ROLES, stored
@@ -44,6 +44,8 @@ def is_removed_folder(live: str) -> bool:
 
 def for_status(path: Path, call: Arguments) -> Path:
     live = find_live(path, call)
+    if stored.is_loading and len(accesses.examined) < MAX_PATHS:
+        accesses.examined.add(live)
     folder = os.path.dirname(live)
     if folder in stored.folders and not stored.is_in_project(folder) and not os.path.isdir(folder):
         return path  # the program may test one file to learn whether the folder is there
@@ -63,9 +65,9 @@ def redirect_path(path: Path, live: str) -> Path:
 def for_reading(path: Path, call: Arguments) -> Path:
     live = find_live(path, call)
     chosen = redirect_path(path, live)
-    stored.first_stamps.pop(live, None)  # a later change is the user's edit
+    stored.unread.discard(live)  # a later change is the user's edit
     if chosen is path and stored.find_role(live) and stored.differs(live):
-        stored.warn_of_content([live])
+        stored.warn_of_content(live)
     return chosen
 
 
@@ -117,7 +119,7 @@ def follow_listing(folder: str, names: list[str], listing: list[str]) -> list[st
         if not os.path.isfile(path):
             return False
         if stored.is_machines_own(path):
-            stored.warn_of_content([path])
+            stored.warn_of_content(path)
             return False
         return True
 

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from ..core.filemessages import Import, Package, Usage
 from .accesses import accesses, read_content
 from .imports import OF_PYTHON, list_code, locate_package, parse_imports
+from .mappings import list_mapped
 from .modules import Modules
 from .ownership import is_own, is_portable
 from .stored import stored
@@ -61,11 +62,13 @@ def describe_usage(modules: Modules, source: str, imports: dict[str, Import]) ->
             is_pure = all(path.endswith(".py") for path in files)
             (code if is_pure else compiled).update(files)
 
-    outputs = accesses.list_outputs()
-
     def select_new(paths: set[str]) -> list[str]:
-        return sorted(paths - outputs - stored.recorded.keys())
+        return sorted(paths - accesses.written - stored.recorded.keys())
 
+    def name_recorded(paths: Iterable[str]) -> list[str]:
+        return sorted(stored.recorded.get(path, path) for path in paths)
+
+    changed = {p: by_child for p, by_child in accesses.changed.items() if not stored.find_role(p)}
     replaced = {
         path: base64.b64encode(content).decode()
         for path, content in (accesses.first_contents | texts).items()
@@ -78,7 +81,10 @@ def describe_usage(modules: Modules, source: str, imports: dict[str, Import]) ->
         "compiled": select_new(compiled),
         "read": select_new(accesses.read - code - compiled),
         "relative": select_new(accesses.relative & accesses.read),
-        "written": sorted(stored.recorded.get(path, path) for path in outputs),
+        "written": name_recorded(accesses.written),
+        "built": name_recorded(accesses.built),
+        "changed": {stored.recorded.get(p, p): by_child for p, by_child in changed.items()},
+        "reads_back": accesses.reads_back(list_mapped()),
         "listed": sorted(accesses.listed),
         "replaced": replaced,
         "packages": packages,

@@ -49,11 +49,3 @@ def has_asked_for_job() -> bool:
 
 def list_missing() -> set[str]:
     return set(stored.index.get("variables", ())) - INHERITED
-
-
-def warn_of_variable(name: str) -> None:
-    text = (
-        f"the job's environment differs: the program reads the variable {name}, which was set at "
-        "its submission and is missing here; what.program.env sets it on all workers"
-    )
-    stored.warnings.append({"kind": "files", "text": text})

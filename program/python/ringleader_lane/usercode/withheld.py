@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from .comparing import object_to_variable
 from .ownership import find_caller, is_beside
-from .variables import list_missing, warn_of_variable
+from .variables import list_missing
 
 VISIBLE = "CUDA_VISIBLE_DEVICES"
 
@@ -15,10 +16,10 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
     """Returns a set that gets each withheld variable which code in the program's folder reads.
 
     With has_gpu, VISIBLE keeps its value, and the set gets it if the program tries to change it.
-    A read of a variable that only the submitter had causes a warning.
+    A read of a variable that only the submitter had causes an objection.
     """
     asked = set()
-    missing = list_missing()
+    missing = list_missing().difference(withheld)
 
     class Watched(type(os.environ)):  # type: ignore[misc]
         was_cleared = False
@@ -27,8 +28,7 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
             if name in withheld and is_beside(find_caller().path, file):
                 asked.add(name)
             if name in missing:
-                missing.discard(name)
-                warn_of_variable(name)
+                object_to_variable(name)
             return super().__getitem__(name)
 
         def __setitem__(self, name: str, value: str) -> None:

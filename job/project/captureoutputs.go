@@ -1,0 +1,61 @@
+package project
+
+import (
+	"maps"
+	"path"
+	"slices"
+)
+
+// findOutputs moves the files that native code or a child process has written from Read to Written.
+// An editor may have saved a tracked file, which therefore needs more evidence. Any other file is
+// only hashed either way.
+func (c *capture) findOutputs() {
+	l := c.loading
+	for name, hadChild := range l.Changed {
+		if !c.git.isTracked(name) || !isSmall(name) {
+			continue
+		}
+		if content, _ := l.readFile(name); !hadChild || c.git.hasContent(name, content) {
+			delete(l.Changed, name)
+		}
+	}
+	l.Written = slices.AppendSeq(slices.Clip(l.Written), maps.Keys(l.Changed))
+	l.Read = slices.DeleteFunc(slices.Clone(l.Read), func(name string) bool {
+		_, isOutput := l.Changed[name]
+		return isOutput
+	})
+}
+
+// dropOutputs removes the files of the base that the loading has replaced, so that workers read
+// them from the disk too.
+func (c *capture) dropOutputs() {
+	for _, name := range c.loading.Written {
+		if name = c.nameFile(name); name == c.Main {
+			continue
+		}
+		if c.Roles[name] != "" && isBelow(name, c.Project) {
+			c.Project = ""
+		}
+		delete(c.files, name)
+		delete(c.Roles, name)
+		delete(c.Compared, name)
+		delete(c.Built, name)
+		delete(c.Listings, path.Dir(name))
+	}
+}
+
+// addBuilt records what the loading has made.
+func (c *capture) addBuilt() {
+	l := c.loading
+	if l.KeepsBase {
+		return
+	}
+	c.HasOutputs = c.HasOutputs || len(l.Written) > 0
+	c.ReadsBack = c.ReadsBack || l.ReadsBack
+	for _, name := range sortByCrowding(slices.AppendSeq(slices.Clip(l.Built), maps.Keys(l.Changed))) {
+		name = c.nameFile(name)
+		if len(c.Built) < MaxFiles && c.isNew(name) && !c.isHidden(name) && c.isNear(name) && isSmall(name) {
+			c.Built[name] = hashFile(name)
+		}
+	}
+}

@@ -1,0 +1,330 @@
+package e2e
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/cluster/local"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+)
+
+var (
+	storyCount = flag.Int("stories", 4, "number of stories for TestInputStories")
+	firstStory = flag.Int("first-story", 1, "seed of the first of them")
+)
+
+// storyFile is an input or a cache of testdata/story.py.
+type storyFile struct {
+	Name    string
+	Git     string // tracked, untracked or ignored
+	Place   string // how the program names it: beside itself, relative, or absolute from there
+	Missing string // what the program does without it: nothing (it fails), skipped or fetched
+	Writer  string // python, native or child
+	Rule    string // of a cache: time or existence
+	Rereads bool   // an input in each step, or a cache after writing it
+	Cache   *storyFile
+}
+
+// story is a researcher who submits jobs for two days, and edits her folder at any time. Her twin
+// makes the same edits in a folder of her own, and runs plain Python instead.
+type story struct {
+	*testing.T
+	random *rand.Rand
+	Files  []*storyFile
+	Logs   bool
+
+	folder, twins   string
+	machines        []string // the working directories of workers
+	variables       []string // of her shell
+	client, cluster *daemons // nil before the first submission
+	jobs, edits     int
+}
+
+// TestInputStories checks the two rules of docs/guides/trainer/files.md. A job trains what plain
+// Python would have at its submission, or names an unstored input that really differs. And no job
+// changes what a later run computes in the user's folder.
+func TestInputStories(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	for seed := *firstStory; seed < *firstStory+*storyCount; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			s := drawStory(t, seed)
+			for range 2 {
+				pickOne(s, s.submitJobs, s.submitJobs, s.runLocally)()
+				s.editFiles()
+			}
+			s.judgeFolder()
+		})
+	}
+}
+
+func pickOne[T any](s *story, choices ...T) T { return choices[s.random.IntN(len(choices))] }
+
+func (s *story) hasChance(oneIn int) bool { return s.random.IntN(oneIn) == 0 }
+
+func drawStory(t *testing.T, seed int) *story {
+	s := &story{T: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), folder: t.TempDir() + "/study", twins: t.TempDir()}
+	s.machines, s.Logs = []string{t.TempDir(), t.TempDir()}, s.hasChance(3)
+	s.variables = []string{"XDG_CACHE_HOME=" + t.TempDir()}
+	noError(t, os.Mkdir(s.folder, 0o755))
+	kinds := pickOne(s, []string{"tracked"}, []string{"tracked", "untracked", "ignored"})
+	draw := func(name string) *storyFile {
+		return &storyFile{Name: name, Place: pickOne(s, "beside", "relative", "absolute"), Writer: pickOne(s, "python", "native", "child")}
+	}
+	tracked, ignored := "train.py helper.py", "*.cache"
+	for i := range 1 + s.random.IntN(3) {
+		f := draw(fmt.Sprintf("input%d.txt", i))
+		switch f.Git = pickOne(s, kinds...); f.Git {
+		case "tracked":
+			tracked += " " + f.Name
+		case "ignored":
+			ignored += "\n" + f.Name
+		}
+		f.Missing = pickOne(s, "", "skipped", "fetched")
+		if s.hasChance(2) {
+			f.Cache = draw(fmt.Sprintf("input%d.cache", i))
+			f.Cache.Rule, f.Cache.Rereads = pickOne(s, "time", "time", "existence"), s.hasChance(2)
+		}
+		f.Rereads = f.Git == "tracked" && f.Cache == nil && s.hasChance(2)
+		s.Files = append(s.Files, f)
+		s.saveFile(f.Name, "1")
+	}
+	if len(kinds) > 1 && s.hasChance(4) {
+		s.variables = append(s.variables, "STORY_RATE=3")
+	}
+	described, err := json.Marshal(map[string]any{"Files": s.Files, "Logs": s.Logs})
+	noError(t, err)
+	t.Logf("the program has %s; the shell has %q", described, s.variables[1:])
+	s.saveFile("train.py", strings.Replace(readFile(t, "testdata/story.py"), `"""{}"""`, `"""`+string(described)+`"""`, 1))
+	s.saveFile("helper.py", "VALUE = 1")
+	s.saveFile(".gitignore", ignored)
+	s.saveFile("job.yaml", fmt.Sprintf(`what: {program: {file: train.py, config: {shift: 0}}, steps: 6, shards: 2, examples_per_shard: 2,
+  optimizer: {name: sgd, lr: 1, momentum: 0, weight_decay: 0, schedule: constant, warmup: 0, clip: 0}}
+how: {python: %s, checkpoint: {every: 2}, deadlines: {hang: 2m, assemble: 2m, holder: 100ms}}`, pythontest.NumPy(t)))
+	(&study{T: t, root: s.folder}).runShell("git init -q && git add " + tracked)
+	return s
+}
+
+// saveFile writes to her folder and to her twin's, with a later time than any earlier file has.
+func (s *story) saveFile(name, text string) {
+	for _, folder := range []string{s.folder, s.twins} {
+		noError(s.T, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644))
+		noError(s.T, os.Chtimes(filepath.Join(folder, name), time.Time{}, time.Now()))
+	}
+}
+
+func (s *story) editFiles() {
+	s.edits++
+	for _, f := range s.Files {
+		if s.hasChance(2) {
+			s.Logf("she writes %d to %s", 1+s.edits, f.Name)
+			s.saveFile(f.Name, fmt.Sprint(1+s.edits))
+		}
+	}
+	if s.hasChance(3) { // the size tells Python's cache of an edit within the same second
+		s.saveFile("helper.py", fmt.Sprintf("VALUE = %d%s", 1+s.edits, strings.Repeat(" ", s.edits)))
+	}
+}
+
+// runIn runs a command in a folder, with her variables.
+func (s *story) runIn(folder string, command ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(s.Context(), limit)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Dir = folder
+	cmd.Env = append(cmd.Environ(), s.variables...)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func (s *story) mustRunIn(folder string, command ...string) string {
+	s.Helper()
+	out, err := s.runIn(folder, command...)
+	if err != nil {
+		s.Fatalf("%q: %v\n%s", command, err, out)
+	}
+	return out
+}
+
+// verdict is the result of plain Python on a snapshot of her folder.
+type verdict struct {
+	weights  []float32
+	snapshot string // as that run has left it
+}
+
+func (s *story) judgeFolder() (v verdict) {
+	s.Helper()
+	v.snapshot = s.TempDir() + "/snapshot"
+	s.mustRunIn("/", "cp", "-a", s.folder, v.snapshot)
+	own, twins := s.mustRunIn(v.snapshot, pythontest.NumPy(s.T), "train.py"), s.mustRunIn(s.twins, pythontest.NumPy(s.T), "train.py")
+	if own != twins {
+		s.Fatalf("a job has changed her folder: plain Python computes %s there, and %s in her twin's", own, twins)
+	}
+	noError(s.T, json.Unmarshal([]byte(own), &v.weights))
+	return v
+}
+
+// judgeWeights compares the model of a run with the verdict. shift is the run's config.shift.
+func (s *story) judgeWeights(run string, v verdict, shift float32) {
+	s.Helper()
+	file := s.TempDir() + "/model.safetensors"
+	mustRun(s.T, "checkpoint", "export", run, "--out", file)
+	want, got, content := slices.Clone(v.weights), make([]float32, len(v.weights)), readFile(s.T, file)
+	want[len(want)-2] = 4 * shift
+	noError(s.T, binary.Read(strings.NewReader(content[len(content)-4*len(got):]), binary.LittleEndian, got))
+	if !slices.Equal(got, want) {
+		s.Fatalf("the job has succeeded with the weights %v; plain Python gives %v", got, want)
+	}
+}
+
+var storyInputs = regexp.MustCompile(`objection ([^;]*): the program|No such file or directory: '([^']*)'`)
+
+// judgeRefusal accepts an error that names only what differs for a program in a working directory.
+func (s *story) judgeRefusal(text string, v verdict, directory string) {
+	s.Helper()
+	s.Logf("the job is refused: %s", text)
+	var names []string
+	for _, match := range storyInputs.FindAllStringSubmatch(text, -1) {
+		names = append(names, strings.Split(match[1]+match[2], ", ")...)
+	}
+	if len(names) == 0 {
+		s.Fatal("the refusal names no input")
+	}
+	for _, name := range names {
+		name = filepath.Base(strings.TrimPrefix(name, "file:"))
+		if name != "variable:STORY_RATE" && !s.mayBeRefused(name, v, directory) {
+			s.Fatalf("%s is no reason to refuse the job", name)
+		}
+	}
+}
+
+// mayBeRefused is false for a tracked input, and for its cache unless that ignores edits.
+func (s *story) mayBeRefused(name string, v verdict, directory string) bool {
+	differs := func(f *storyFile) bool {
+		folder := directory
+		if f.Place == "beside" {
+			folder = s.folder
+		}
+		found, err := os.ReadFile(filepath.Join(folder, f.Name))
+		return err != nil || string(found) != readFile(s.T, filepath.Join(v.snapshot, f.Name))
+	}
+	return slices.ContainsFunc(s.Files, func(f *storyFile) bool {
+		if f.Cache != nil && f.Cache.Name == name {
+			return differs(f.Cache) && (f.Git != "tracked" || f.Cache.Rule == "existence")
+		}
+		return f.Name == name && f.Git != "tracked" && differs(f)
+	})
+}
+
+// runLocally stops a run, and resumes it with its stored files after some edits.
+func (s *story) runLocally() {
+	v, run, directory := s.judgeFolder(), s.TempDir(), pickOne(s, s.folder, s.machines[0])
+	s.Logf("she stops a local run, and resumes it in %s", directory)
+	s.mustRunIn(s.folder, program, "local", "job.yaml", "--dir", run, "--lanes=1", "--stop-at=3", "--workers", pickOne(s, "1", "2"))
+	s.editFiles()
+	out, err := s.runIn(directory, program, "local", "--resume", run, "--dir", run, "--allow-programs", "--lanes=1", "--workers=1")
+	if err != nil {
+		s.judgeRefusal(strings.ReplaceAll(out, "the run was trained", "the program was trained"), v, directory)
+		return
+	}
+	s.judgeWeights(run, v, 0)
+}
+
+// submitJobs submits a job or a sweep, which a worker trains after some edits.
+func (s *story) submitJobs() {
+	if s.cluster == nil {
+		s.client, s.cluster = startForPrograms(s.T, "--raft-heartbeat=200ms")
+	}
+	s.jobs++
+	key, machine := fmt.Sprint("day", s.jobs), pickOne(s, append(s.machines, s.folder)...)
+	submit, keys := append([]string{program, "job", "submit", "job.yaml", "--key", key}, s.client.flags...), []string{key}
+	directory := machine
+	if s.hasChance(4) {
+		submit, keys = append(submit, "--sweep=what.program.config.shift=0,1"), []string{key + ":shift=0", key + ":shift=1"}
+	}
+	isOutOfSight := machine != s.folder && s.hasChance(3)
+	if !isOutOfSight && s.hasChance(5) {
+		submit, directory = append(submit, "--set=what.program.directory=."), s.folder
+	}
+	s.Logf("%q, for a worker in %s; her folder is out of sight: %v", submit[4:], machine, isOutOfSight)
+	v := s.judgeFolder()
+	s.mustRunIn(s.folder, submit...)
+	s.editFiles()
+	if isOutOfSight {
+		noError(s.T, os.Rename(s.folder, s.folder+"-away"))
+		defer func() { noError(s.T, os.Rename(s.folder+"-away", s.folder)) }()
+	}
+	variables := pickOne(s, s.variables, s.variables[:1])
+	if !isOutOfSight && len(keys) == 1 && s.hasChance(3) {
+		s.killInStep(machine, variables, key)
+		s.editFiles()
+	}
+	worker := s.startWorker(machine, variables)
+	for shift, key := range keys {
+		if refusal := s.awaitEnd(key, nil); refusal != "" {
+			s.judgeRefusal(refusal, v, directory)
+			_, _ = s.runIn("/", append([]string{program, "job", "cancel", key}, s.client.flags...)...) // it may have failed
+		} else {
+			s.judgeWeights(s.client.showJob(key).Store(), v, float32(shift))
+		}
+	}
+	noError(s.T, worker.cmd.Process.Kill())
+	<-worker.done
+}
+
+func (s *story) startWorker(machine string, variables []string) *daemon {
+	cmd := exec.CommandContext(s.Context(), program, append([]string{"worker", "--device=cpu", "--dir", s.TempDir()}, s.cluster.flags...)...)
+	cmd.Dir = machine
+	cmd.Env = append(cmd.Environ(), variables...)
+	return s.cluster.awaitAttachment(s.cluster.startCommand(cmd))
+}
+
+// killInStep lets a worker train a job up to a step, unless it refuses the job.
+func (s *story) killInStep(machine string, variables []string, key string) {
+	s.Log("a first worker is killed")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	noError(s.T, err)
+	held := make(chan net.Conn, 1)
+	go func() {
+		defer close(held)
+		if connection, err := listener.Accept(); err == nil {
+			held <- connection
+		}
+	}()
+	worker := s.startWorker(machine, append(slices.Clip(variables), fmt.Sprint("STORY_HOLD=", listener.Addr().(*net.TCPAddr).Port)))
+	s.awaitEnd(key, func() bool { return len(held) > 0 })
+	noError(s.T, worker.cmd.Process.Kill())
+	<-worker.done
+	listener.Close()
+	for connection := range held {
+		connection.Close()
+	}
+}
+
+// awaitEnd returns why no worker trains a job, or "" if it has succeeded or isDone, which may be
+// nil, returns true.
+func (s *story) awaitEnd(key string, isDone func() bool) (refusal string) {
+	noError(s.T, local.Poll(s.Context(), limit, "the job has ended", func(context.Context) (bool, error) {
+		j := s.client.showJob(key)
+		if j.State == "failed" || strings.Contains(j.Reason, "no worker can train") {
+			refusal = j.Reason
+		}
+		return refusal != "" || j.State == "succeeded" || isDone != nil && isDone(), nil
+	}))
+	return refusal
+}

@@ -1,0 +1,101 @@
+"""The program of inputstories_test.go. STORY describes its inputs, and plain Python is the judge.
+
+No value counts before step 2, so the checks of the first gradient see none of them.
+"""
+
+import ctypes
+import json
+import os
+import socket
+import subprocess
+
+import numpy as np
+
+STORY = json.loads("""{}""")
+STEPS = 6
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+
+def locate(file):
+    if file["Place"] == "beside":
+        return os.path.join(HERE, file["Name"])
+    return os.path.abspath(file["Name"]) if file["Place"] == "absolute" else file["Name"]
+
+
+def read(file):
+    with open(locate(file)) as text:
+        return float(text.read())
+
+
+def write(file, value):
+    path, text = locate(file), str(value)
+    if file["Writer"] == "child":
+        subprocess.run(["sh", "-c", 'printf %s "$1" > "$2"', "sh", text, path], check=True)
+    elif file["Writer"] == "native":
+        library = ctypes.CDLL(None)
+        descriptor = library.creat(path.encode(), 0o644)
+        library.write(descriptor, text.encode(), len(text))
+        library.close(descriptor)
+    else:
+        with open(path, "w") as out:
+            out.write(text)
+
+
+def load(file):
+    if file["Missing"] and not os.path.exists(locate(file)):
+        if file["Missing"] == "skipped":
+            return 0.0
+        write(file, 5)
+    cache = file["Cache"]
+    if not cache:
+        return read(file)
+    is_valid = os.path.exists(locate(cache))
+    if is_valid and cache["Rule"] == "time":
+        is_valid = os.path.getmtime(locate(file)) <= os.path.getmtime(locate(cache))
+    if not is_valid:
+        value = read(file) + 100
+        write(cache, value)
+        if not cache["Rereads"]:
+            return value
+    return read(cache)
+
+
+def dataset(config):
+    global VALUES
+    import helper
+
+    VALUES = [*map(load, STORY["Files"]), helper.VALUE, config["shift"]]
+    VALUES.append(float(os.environ.get("STORY_RATE", "0")))
+    if STORY["Logs"]:
+        with open("loading.log", "a") as log:
+            log.write("loaded\n")
+    return np.ones(8, np.float32)
+
+
+def init(config):
+    return {"w": np.zeros(len(VALUES), np.float32)}
+
+
+def gradient(params, batch, step):
+    if step == 3 and "STORY_HOLD" in os.environ:
+        with socket.create_connection(("127.0.0.1", int(os.environ["STORY_HOLD"]))) as test:
+            test.recv(1)
+    values = list(VALUES)
+    for i, file in enumerate(STORY["Files"]):
+        if file["Rereads"]:
+            values[i] = read(file)
+    return 0.0, {"w": -np.float32(values) * len(batch) * (step >= 2)}
+
+
+def evaluate(params, config):
+    with open("best.txt", "w") as best:
+        best.write(str(params["w"]))
+    return {"total": float(params["w"].sum())}
+
+
+if __name__ == "__main__":
+    examples = dataset({"shift": 0})
+    weights = init({})["w"]
+    for number in range(STEPS):
+        weights -= gradient({"w": weights}, examples[:1], number)[1]["w"]
+    print(json.dumps(weights.tolist()))

@@ -1,0 +1,94 @@
+"""Objects to a machine that lacks a file or a variable of the submission, or has another one.
+
+The objections are local: the worker is left out, and another one may train the job.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+
+from ..core.objections import Objected, Objection
+from .accesses import accesses
+from .stored import stored
+
+# The libraries read the metadata of editable packages, and each machine builds its own extensions.
+UNNEEDED_FOLDERS = ".egg-info", ".dist-info"
+UNNEEDED_FILES = ".py", ".so"
+STORE_FILE = (
+    "add it to git or to what.program.include, so that the job stores it, or give all workers "
+    "the same file, or name its folder in what.program.directory"
+)
+
+pending: dict[str, Objection] = {}  # by name
+
+
+def object_to(name: str, reason: str, remedy: str) -> None:
+    """Waits for the end of the loading, so that one error has all objections.
+
+    The replay or the export of a trained model only warns, as does a job with the waiver.
+    """
+    if name in stored.request["waived"] or stored.request["always"]:
+        stored.warn(name, f"{reason} ({name})")
+        return
+    pending[name] = {"name": name, "reason": reason, "remedy": remedy}
+    if not stored.is_loading:
+        raise_objections()
+
+
+def raise_objections() -> None:
+    found = [pending.pop(name) for name in sorted(pending)]
+    if found:
+        raise Objected(found, local=True)
+
+
+def object_to_variable(name: str) -> None:
+    reason = "the program reads this variable, which was set at its submission and is missing here"
+    object_to(f"variable:{name}", reason, "set it in what.program.env, or for all workers")
+
+
+def object_to_content(live: str) -> None:
+    """Compares a file that the job has not stored."""
+    if stored.has_other_hash(live):
+        reason = "the program finds other content here than at its submission"
+        object_to(stored.name_objection(stored.recorded[live]), reason, STORE_FILE)
+
+
+def compare_late_import(live: str) -> None:
+    """Is compare_unstored for a module that is imported after the loading."""
+    is_compared = stored.recorded.get(live) in stored.compared and live not in accesses.written
+    if is_compared and not stored.is_loading:
+        object_to_content(live)
+
+
+def compare_unstored(imported: Iterable[str]) -> None:
+    """Ends the loading. A file that it has fetched or built must be the submitter's too."""
+    outputs = accesses.list_outputs()
+    used = {*accesses.read, *imported, *outputs}
+    places: dict[str, list[str]] = {}
+    for live, recorded in stored.recorded.items():
+        if recorded in stored.compared:
+            places.setdefault(recorded, []).append(live)
+    with stored.patches.suspend_patches(), stored.serve_all():
+        for recorded, lives in places.items():
+            is_built = recorded in stored.index.get("built", ())
+            for live in used.intersection(lives):
+                if live not in outputs or not (is_built or stored.request["finds_outputs"]):
+                    object_to_content(live)
+            if used.isdisjoint(lives) and not is_built and is_missed(recorded, lives):
+                reason = "the program has read this file at its submission, and lacks it here"
+                object_to(stored.name_objection(recorded), reason, STORE_FILE)
+    raise_objections()
+
+
+def is_missed(recorded: str, lives: list[str]) -> bool:
+    """Tells whether the loading has gone without a file because it is not there.
+
+    A file from the submitter's working directory has two places. If the submitter has built a
+    cache, a worker may skip the file although it is in the place where the program would look.
+    """
+    if recorded.endswith(UNNEEDED_FILES) or os.path.dirname(recorded).endswith(UNNEEDED_FOLDERS):
+        return False
+    is_relative = recorded in stored.index.get("relative", ())
+    combine = all if stored.index.get("has_outputs") and not is_relative else any
+    return combine(not os.path.exists(live) for live in lives)

@@ -1,0 +1,242 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
+	"github.com/ringleader-dev/ringleader/coordinator/history"
+	"github.com/ringleader-dev/ringleader/internal/objection"
+	"github.com/ringleader-dev/ringleader/worker/engine"
+	"github.com/ringleader-dev/ringleader/worker/saver"
+	"github.com/ringleader-dev/ringleader/worker/training"
+)
+
+// A program may read a file in a late step, or through a native library, and no comparison at its
+// loading sees that. If the file differs between workers, each computes its own shards wrongly or
+// rightly, and all still hold the same state. So in some steps all members first compute one and the
+// same shard, and compare the results. That costs the time of one shard, and leaves the step as it
+// is. how.verify is no substitute: it computes all shards twice, on a slower way.
+//
+// A difference that stays fails the job. A majority would not say which file is the right one, and
+// the steps since the last agreement may be wrong already. Their checkpoints get a mark, so that no
+// job continues them unawares.
+
+const (
+	spotCheckEvery = 100 // steps
+	// maxDifferences is how often members may differ about a step. Fewer may be a passing fault.
+	maxDifferences = 3
+)
+
+// agreement is what a replica knows about the spot checks of its job.
+type agreement struct {
+	step   ringleader.Step // the last one about which it has agreed with other members; 0: none
+	checks int64           // that the gang has passed since it has loaded the state
+	// how.verify has found a difference so often in that step, without a majority
+	differences int
+	differsAt   ringleader.Step
+}
+
+// spotChecks is the plan of a generation, which is the same on all members.
+type spotChecks struct {
+	isOn     bool
+	isDue    bool              // a member has not been compared with the others yet
+	agreedAt []ringleader.Step // agreement.step, by rank
+}
+
+// wantsSpotChecks tells whether this member may expect the others to compute the same bits.
+func (g *generation) wantsSpotChecks() bool {
+	w, waivers := &g.spec.What, g.spec.What.Program.Waivers()
+	isWaived := waivers.Has(string(objection.Disagreement)) || waivers.Has(string(objection.OtherHost))
+	return w.HasProgram() && w.Mixed != "allow" && g.assign.MayObject && !isWaived
+}
+
+// planSpotChecks lets the members of a new generation tell each other what they know.
+func (g *generation) planSpotChecks(ctx context.Context) error {
+	own := &g.replica.agreement
+	step := int64(own.step)
+	if !g.wantsSpotChecks() { // members may have been sent different waivers
+		step = -1
+	}
+	all, err := g.gatherNumbers(ctx, step, own.checks)
+	if err != nil {
+		return err
+	}
+	own.checks = slices.Max(all[1])
+	g.spotChecks = spotChecks{isOn: slices.Min(all[0]) >= 0, isDue: slices.Contains(all[0], 0)}
+	for _, step := range all[0] {
+		g.spotChecks.agreedAt = append(g.spotChecks.agreedAt, ringleader.Step(step))
+	}
+	return nil
+}
+
+// gatherNumbers returns, for each of its numbers, those that all members have passed, by rank.
+func (g *generation) gatherNumbers(ctx context.Context, own ...int64) ([][]int64, error) {
+	words := make([]int64, len(own)*g.size)
+	for i, number := range own {
+		words[i*g.size+int(g.rank)] = number
+	}
+	err := g.group.SumInt64(ctx, g.replica.StateStep(), spotCheckBucket, words)
+	return slices.Collect(slices.Chunk(words, g.size)), err
+}
+
+// spotCheckStep compares the members before a step, if that is due. It returns a *training.JobError
+// on all members if they differ.
+func (g *generation) spotCheckStep(ctx context.Context) error {
+	plan, next := &g.spotChecks, g.replica.StateStep()+1
+	isDue := plan.isDue || next%spotCheckEvery == 0 || next == g.lastStep()
+	if !plan.isOn || !isDue || g.verifiesStep() {
+		return nil
+	}
+	for attempt := 1; ; attempt++ {
+		hashes, err := g.gatherSpotChecks(ctx)
+		switch {
+		case err != nil:
+			return err
+		case hashes == nil:
+			plan.isDue = false
+			return nil
+		case slices.Min(hashes) == slices.Max(hashes):
+			g.recordAgreement()
+			return nil
+		case attempt == maxDifferences:
+			return g.objectToDifference(hashes)
+		}
+		if _, err := g.compareStates(ctx, checkpointBucket); err != nil {
+			return err // a damaged state explains the difference, and can be replaced
+		}
+	}
+}
+
+// gatherSpotChecks returns the members' hashes by rank, or nil if one of them has none.
+func (g *generation) gatherSpotChecks(ctx context.Context) ([]int64, error) {
+	living, end := engine.WhileGroupLives(ctx, g.group)
+	hash, err := g.replica.SpotCheck(living)
+	var lacksHash int64
+	if errors.Is(err, training.ErrUncheckable) || training.IsJobError(err) {
+		lacksHash, err = 1, nil // only a step tells all members of an error of the job
+	}
+	if err = end(err); err != nil {
+		return nil, g.blameSelf(err)
+	}
+	all, err := g.gatherNumbers(ctx, int64(hash), lacksHash)
+	if err != nil || slices.Contains(all[1], 1) {
+		return nil, err
+	}
+	return all[0], nil
+}
+
+// recordAgreement is called when all members have found the same gradient for the coming step.
+func (g *generation) recordAgreement() {
+	own, plan := &g.replica.agreement, &g.spotChecks
+	if next := g.replica.StateStep() + 1; next != own.step { // a step may be repeated
+		own.step = next
+		own.checks++
+	}
+	plan.isDue, plan.agreedAt = false, slices.Repeat([]ringleader.Step{own.step}, g.size)
+}
+
+// judgeRepeatedDifference counts a difference between a shard's owner and the next member that
+// how.verify could not settle. It returns nil on all members if the step deserves another attempt.
+func (g *generation) judgeRepeatedDifference(ctx context.Context, owner int) error {
+	own := &g.replica.agreement
+	if step := g.replica.StateStep(); own.differsAt != step {
+		own.differences, own.differsAt = 0, step
+	}
+	own.differences++
+	all, err := g.gatherNumbers(ctx, int64(own.differences))
+	if err != nil || slices.Max(all[0]) < maxDifferences {
+		return err
+	}
+	return g.objectToMembers(owner, (owner+1)%g.size)
+}
+
+// objectToDifference names two members whose hashes differ. It prefers two that have trained
+// together, since only their difference casts doubt on the state.
+func (g *generation) objectToDifference(hashes []int64) error {
+	agreedAt := g.spotChecks.agreedAt
+	first, second := slices.Index(agreedAt, slices.Max(agreedAt)), -1
+	for rank, hash := range hashes {
+		if hash != hashes[first] && (second < 0 || agreedAt[rank] > agreedAt[second]) {
+			second = rank
+		}
+	}
+	return g.objectToMembers(min(first, second), max(first, second))
+}
+
+// disagreement is the error of a job whose members compute different gradients.
+type disagreement struct {
+	error
+	agreedAt ringleader.Step // 0: the two have made no step together
+}
+
+func (d *disagreement) Unwrap() error { return d.error }
+
+func (g *generation) objectToMembers(first, second int) error {
+	agreedAt := min(g.spotChecks.agreedAt[first], g.spotChecks.agreedAt[second])
+	before := "they have made no step together"
+	if agreedAt > 0 {
+		before = fmt.Sprintf("they last agreed at step %d", agreedAt)
+	}
+	found := objection.Disagreement.Object(
+		fmt.Sprintf("the workers %s and %s compute different gradients for the same examples at step %d, and %s",
+			g.assign.Members[first].WorkerId, g.assign.Members[second].WorkerId, g.replica.StateStep()+1, before),
+		"give all workers the same data, files and variables, and seed each random generator that the program creates")
+	others := slices.DeleteFunc(g.spec.What.Program.Waive.List(), objection.Disagreement.Covers)
+	return &training.JobError{Err: &disagreement{objection.OfJob(others).Check(found), agreedAt}}
+}
+
+// markUnconfirmed marks the run's checkpoints that a disagreement has made doubtful, if err is one.
+// Every member does that before it reports the error, since the first report ends the job.
+func (g *generation) markUnconfirmed(ctx context.Context, err error) error {
+	d, ok := errors.AsType[*disagreement](err)
+	if !ok || d.agreedAt == 0 || g.origins.origin == nil {
+		return err
+	}
+	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.stores.openerFor(g.assign.JobId), Limit: g.storeLimit()}
+	failed := store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error {
+		return runstore.MarkUnconfirmed(ctx, store, g.origins.origin, d.agreedAt)
+	})
+	if failed != nil {
+		return &training.JobError{Err: fmt.Errorf("%w; do not resume from a later step than %d, whose checkpoints could not be marked: %w", err, d.agreedAt, failed)}
+	}
+	return err
+}
+
+// checkConfirmed objects to continuing the checkpoint in dir if markUnconfirmed has marked it.
+func (g *generation) checkConfirmed(ctx context.Context, store checkpoints.Store, dir string) error {
+	if !g.spec.What.HasProgram() {
+		return nil
+	}
+	origin, err := checkpoints.ReadOrigin(ctx, store, dir)
+	if errors.Is(err, checkpoints.ErrUnavailable) { // a damaged origin counts as none
+		return g.blameSelf(err)
+	}
+	if slices.ContainsFunc(origin.ListWriters(), func(w *checkpoints.Origin) bool { return w == nil || w.AgreedAt == 0 }) {
+		return nil
+	}
+	found := objection.UnconfirmedSteps.Object(
+		fmt.Sprintf("the checkpoint is at step %d, and the workers that trained it have differed since they agreed at step %d",
+			g.assign.ResumeStep, origin.AgreedAt),
+		fmt.Sprintf("remove the cause, and then use a new --dir or --key, with --resume of a checkpoint up to step %d or with --from-scratch", origin.AgreedAt))
+	if err := g.spec.What.Program.Waivers().Check(found); err != nil {
+		return &training.JobError{Err: err}
+	}
+	return nil
+}
+
+// reportSpotChecks tells the job's history at its end how many steps were compared.
+func (g *generation) reportSpotChecks() {
+	if g.rank != 0 || !g.wantsSpotChecks() || g.replica.lossStep == 0 {
+		return
+	}
+	text := fmt.Sprintf("%d steps", g.replica.agreement.checks)
+	if g.replica.agreement.checks == 1 {
+		text = "1 step"
+	}
+	g.agent.sendNoteWithCause(ringleader.JobID(g.assign.JobId), text, history.KindCompared)
+}
