@@ -19,6 +19,7 @@ func (l *leadership) describeJob(j *logpb.Job) *rpcpb.JobInfo {
 	for _, g := range j.Generations {
 		i.Generations = append(i.Generations, describeGeneration(g))
 	}
+	fillGenerationEnds(i.Generations, j)
 	own := state.ListCheckpoints(j)
 	if i.Best != nil && !slices.ContainsFunc(own, func(c *logpb.Checkpoint) bool { return c.Step == i.Best.Step }) {
 		i.Checkpoints = append(i.Checkpoints, i.Best) // inherited, and so older than the others
@@ -39,6 +40,10 @@ func (l *leadership) describeJob(j *logpb.Job) *rpcpb.JobInfo {
 func describeGeneration(g *logpb.Generation) *rpcpb.GenerationInfo {
 	i := &rpcpb.GenerationInfo{
 		Number: g.Number, FirstStep: g.ResumeStep, Reason: g.Reason, CreatedMs: g.CreatedMs, Members: memberIDs(g),
+		EndedMs: g.EndedMs,
+	}
+	for _, a := range g.Absent {
+		i.Absent = append(i.Absent, &rpcpb.AbsentMember{Worker: g.Members[a.Rank].WorkerId, SinceMs: a.SinceMs, Drained: a.Drained})
 	}
 	if state.ExchangesGradients(g) {
 		i.RingTransport = client.NameRingTransport(g.RingGrpc)
@@ -47,6 +52,27 @@ func describeGeneration(g *logpb.Generation) *rpcpb.GenerationInfo {
 		i.Causes = append(i.Causes, describeDetail(cause))
 	}
 	return i
+}
+
+// fillGenerationEnds gives an end to each past generation for which the log records none. It ends
+// when the next one begins. Before version 0.14, only the history says that it ended earlier.
+func fillGenerationEnds(generations []*rpcpb.GenerationInfo, j *logpb.Job) {
+	stops := map[uint64]int64{} // by generation
+	var current uint64
+	for _, e := range j.Events {
+		switch d := history.OfEvent(e.Detail, e.Text); d.Kind {
+		case history.KindGeneration:
+			current = d.Generation
+		case history.KindQueued, history.KindPaused, history.KindSucceeded, history.KindFailed, history.KindCancelled:
+			number := cmp.Or(d.Generation, current)
+			stops[number] = cmp.Or(stops[number], e.TimeMs)
+		}
+	}
+	next := j.EndedMs
+	for _, g := range slices.Backward(generations) {
+		g.EndedMs = cmp.Or(g.EndedMs, stops[g.Number], next)
+		next = g.CreatedMs
+	}
 }
 
 func describeDetail(d history.Detail) *rpcpb.Detail {
@@ -75,7 +101,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	p := l.public.Load()
 	i := &rpcpb.JobInfo{
 		Id: j.Id, Name: j.Demand.Name, State: shownState(j), JobDigest: j.Demand.JobDigest,
-		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]),
+		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: p.findProgress(j),
 		Owner: j.Owner, Key: j.Key, Queue: j.Demand.Queue,
 		MaxWorkers: j.Demand.MaxWorkers, Unpinned: j.Demand.Unpinned,
 		Archived: state.IsArchived(j), Deleting: j.Deleting, Kept: j.Kept, ExpiresMs: l.findExpiry(j),
@@ -130,6 +156,11 @@ func (k *knowledge) explainState(j *logpb.Job) history.Line {
 	if w := k.halts[j.Id]; w != nil && j.State == logpb.JobState_JOB_STATE_RUNNING && w.Generation == state.Current(j).Number {
 		reason = history.GangWaits(w.Cause, w.Step, w.Generation, reason)
 	}
+	if state.IsStalled(j) {
+		step := reason.Step
+		reason = history.WaitsAfterLoss()
+		reason.Step, reason.Generation = step, state.Current(j).Number
+	}
 	if note := k.notes[j.Id]; note != "" && !state.Ended(j) && j.State != logpb.JobState_JOB_STATE_PAUSED {
 		w := k.waits[j.Id]
 		reason = history.Line{Text: note, Detail: history.Detail{
@@ -147,18 +178,6 @@ func (k *knowledge) explainState(j *logpb.Job) history.Line {
 		return history.Cancelling(reason)
 	}
 	return reason
-}
-
-// newestProgress returns the newer of the leader's progress and the progress mark in the log.
-func newestProgress(j *logpb.Job, fine *rpcpb.Progress) *rpcpb.Progress {
-	m := j.Mark
-	if m.GetGeneration() == 0 || fine != nil && fine.Generation >= m.Generation {
-		return fine
-	}
-	return &rpcpb.Progress{
-		JobId: j.Id, Generation: m.Generation, Step: m.Step, Steps: m.Steps,
-		Loss: m.Loss, Users: m.Users, Tokens: m.Tokens, TimeMs: m.TimeMs,
-	}
 }
 
 // shownState returns the state of the service that has the name of the job's state in the log.

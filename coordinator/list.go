@@ -54,7 +54,7 @@ func (s *service) ListJobs(ctx context.Context, req *rpcpb.ListJobsRequest) (*rp
 		}
 		if n := len(out.Jobs); n < int(req.Limit) {
 			info := l.summarizeJob(j)
-			info.Losses = l.curves.sketch(j.Id)
+			info.Losses = l.listLosses(j)
 			out.Jobs = append(out.Jobs, info)
 		} else if out.Next == "" {
 			out.Next = out.Jobs[n-1].Id
@@ -115,9 +115,10 @@ func (s *service) GetJob(ctx context.Context, req *rpcpb.GetJobRequest) (*rpcpb.
 	if err != nil {
 		return nil, err
 	}
-	out := &rpcpb.GetJobResponse{Job: l.describeJob(s.c.recallJob(ctx, j))}
+	j = s.c.recallJob(ctx, j)
+	out := &rpcpb.GetJobResponse{Job: l.describeJob(j)}
 	if req.Curve {
-		out.Curve = l.curves.read(j.Id)
+		out.Curve = l.readCurve(j, l.public.Load().progress[j.Id])
 	}
 	return out, nil
 }

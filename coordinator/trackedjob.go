@@ -13,6 +13,7 @@ import (
 type trackedJob struct {
 	// Until the cluster forgets the job:
 	progress *rpcpb.Progress // the newest report, which may be from an earlier generation
+	taken    *rpcpb.Progress // see takeLastProgress
 
 	// Until the job commits a checkpoint:
 	wasAhead bool // a worker has come from a gang that the log has lost

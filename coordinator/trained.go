@@ -26,7 +26,7 @@ func (l *leadership) measureTraining() map[string]time.Duration {
 			w = &stopwatch{total: time.Duration(j.GetMark().GetTrainedMs()) * time.Millisecond, last: now}
 			l.trackJob(j.Id).trained = w
 		}
-		if state.Live(j) {
+		if state.CountPresent(j) > 0 {
 			w.total += now.Sub(w.last)
 		}
 		w.last = now

@@ -97,7 +97,7 @@ type filter struct {
 type jobRow struct {
 	api.Job
 	ChosenKey             string
-	Workers, MaxWorkers   int
+	MaxWorkers            int
 	Left                  string
 	Spark                 string
 	MetricName, BestValue string // empty without a score
@@ -204,7 +204,7 @@ func newJobRow(j *rpcpb.JobInfo) jobRow {
 	}
 	switch row.State {
 	case "running", "finishing":
-		row.Workers, row.Notable = len(lastOf(row.Generations)[0].Members), isWaiting(j)
+		row.Notable = isWaiting(j)
 	case "queued", "paused", "failed":
 		row.Notable = true
 	}

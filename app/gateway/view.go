@@ -39,7 +39,6 @@ type jobView struct {
 	Speed     float64
 	Computing float64 // share of a step; 0: unknown
 	jobKind
-	Workers     int
 	Generation  uint64
 	Best        string // value of the metric
 	Plots       []plot
@@ -88,12 +87,9 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 	v.Title, v.Forgotten = j.Name, j.Archived && len(j.Spec) == 0
 	if n := len(j.Generations); n > 0 {
 		v.Generation = j.Generations[n-1].Number
-		if j.State == "running" || j.State == "finishing" {
-			v.Workers = len(j.Generations[n-1].Members)
-		}
 	}
-	if p := j.Progress; p != nil && !v.Ended {
-		if v.Speed = p.UsersPerS; v.Workers > 0 && p.Generation == v.Generation && j.ReasonDetail.Kind != history.KindWaiting {
+	if p := j.Progress; p != nil && j.Gang() != nil {
+		if v.Speed = p.UsersPerS; p.Generation == v.Generation && j.ReasonDetail.Kind != history.KindWaiting {
 			v.Computing = p.ComputeShare
 		}
 	}

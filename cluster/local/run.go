@@ -320,7 +320,7 @@ func (r *run) showJob() {
 	s.Steps, s.ExampleNoun = cmp.Or(r.plan.Job.LastStep(), s.Steps), r.plan.Job.What.ExampleNoun()
 	// The job may have ended before this run.
 	s.Step, s.Loss = max(r.shown.Step, s.Checkpoint, r.plan.Resumed.Step), r.shown.Loss
-	if r.job.Progress == nil { // a new leader has no report yet
+	if s.UsersPerSecond == 0 { // a new leader has no report yet, and an ended job no speed
 		s.UsersPerSecond, s.TokensPerSecond = r.shown.UsersPerSecond, r.shown.TokensPerSecond
 	}
 	r.shown = s

@@ -183,9 +183,11 @@ func printJob(w io.Writer, j api.Job) error {
 	if expiry := formatExpiry(j); expiry != "" {
 		fmt.Fprintf(t, "expires\t%s\n", expiry)
 	}
-	if n := len(j.Generations); n > 0 && j.Ended.IsZero() {
-		g, p := j.Generations[n-1], j.Progress
+	if g, p := j.Gang(), j.Progress; g != nil {
 		for rank, id := range g.Members {
+			if _, isAbsent := g.FindAbsence(id); isAbsent {
+				continue
+			}
 			speed := ""
 			if p != nil && p.Generation == g.Number && rank < len(p.ShardSeconds) {
 				speed = fmt.Sprintf(", %.3g s a shard", p.ShardSeconds[rank])

@@ -149,11 +149,15 @@ func undrainHost(ctx context.Context, cl *client.Client, host string, out io.Wri
 	lastUndrained := time.Now()
 	for {
 		workers, err := listHostWorkers(ctx, cl, host)
-		isLate := time.Since(lastUndrained) > restartLimit
+		patience := restartLimit
+		if slices.ContainsFunc(workers, func(w api.Worker) bool { return w.Drained && w.Left }) {
+			patience = attachLimit // a script that waits for the state "drained" gets here early
+		}
+		isLate := time.Since(lastUndrained) > patience
 		if err != nil && (isLate || status.Code(err) != codes.NotFound) {
 			return err
 		}
-		drained := slices.DeleteFunc(slices.Clone(workers), func(w api.Worker) bool { return !w.Drained })
+		drained := slices.DeleteFunc(slices.Clone(workers), func(w api.Worker) bool { return !w.AwaitsUndrain() })
 		var failures []error // a broken GPU must not keep the other workers out
 		for _, w := range drained {
 			failures = append(failures, undrainWorker(ctx, cl, []string{w.ID}, io.Discard))

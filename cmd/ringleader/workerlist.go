@@ -88,8 +88,8 @@ func workerUndrain() *cobra.Command {
 	return workerOrHostCommand(&cobra.Command{
 		Use: "undrain [ID]", Short: "Let a drained worker, or all of a machine, work again",
 		Long: `
-The worker must be running, and shown as drained by "worker list". The command ends when
-the worker has joined the cluster.
+The worker must have been started again after its drain. The command ends when the
+worker has joined the cluster. With --host, it waits up to a minute for their start.
 
 Removing the file "drained" in the worker's --dir does the same.`,
 		Example: "  ringleader worker undrain w-abcdefghij\n  ringleader worker undrain --host gpu7",

@@ -23,6 +23,8 @@ const (
 	KindEvaluation        = "evaluation"
 	KindWorkerSlow        = "worker_slow"
 	KindWorkerFast        = "worker_fast"
+	KindWorkerGone        = "worker_gone"
+	KindWorkerBack        = "worker_back"
 	KindWorkerUnable      = "worker_unable"
 	KindPathBroken        = "path_broken"
 	KindPathMended        = "path_mended"

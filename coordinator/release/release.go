@@ -32,6 +32,10 @@ const (
 const (
 	// Objections: the peer knows the waivers of package objection.
 	Objections = V014
+	// Presence: the coordinator applies PresenceChanged.
+	Presence = V014
+	// Sketches: the coordinator keeps the sketch of a ProgressMarked.
+	Sketches = V014
 )
 
 // logVersions has the newest version of the log that each release reads. A coordinator ignores the

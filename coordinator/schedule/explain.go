@@ -164,7 +164,7 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 		case stays[id], m.left && c.cutOff[id], slices.Contains(g.rejected, id):
 		case m.late:
 			causes = append(causes, history.NotReady(id, r.describeLoss(g, m)))
-		case m.draining && m.holding.Culprit != id && r.v.Workers[id].Draining:
+		case r.wasDrained(c, m):
 			causes = append(causes, history.Drained(id))
 		case m.draining && m.holding.Culprit != id:
 			causes = append(causes, history.LacksLabels(id))

@@ -97,6 +97,8 @@ func (k *cluster) inspectMember(c *claim, lm *logpb.Member) member {
 	switch {
 	case registered.GetIncarnation() != lm.Incarnation, known && w.Incarnation != lm.Incarnation:
 		m.gone, m.dead, m.why = true, true, history.HowRestarted
+	case !known && isDrainedAway(state.Current(c.Job), lm.WorkerId): // under an earlier leader
+		m.gone, m.dead, m.draining, m.why = true, true, true, history.HowDrained
 	case !known:
 		if m.gone = k.now.Sub(k.v.Since) > k.policy.WorkerLease; m.gone {
 			m.goneSince, m.why = k.v.Since, history.HowNotBack

@@ -93,6 +93,9 @@ func checkJob(j *logpb.Job) (errs []error) {
 			bad("event %d after %d", j.Events[i].Number, j.Events[i-1].Number)
 		}
 	}
+	if k := j.Sketch; k != nil && (len(k.Losses) != len(k.Steps) || len(k.UsersPerS) != len(k.Steps)) {
+		bad("a sketch with %d steps, %d losses and %d speeds", len(k.Steps), len(k.Losses), len(k.UsersPerS))
+	}
 	errs = append(errs, checkGenerations(j)...)
 	errs = append(errs, checkDisputes(j)...)
 	return append(errs, checkCheckpoints(j)...)
@@ -112,7 +115,7 @@ func checkGenerations(j *logpb.Job) (errs []error) {
 		if i > 0 && g.Number != j.Generations[i-1].Number+1 {
 			errs = append(errs, fmt.Errorf("generation %d after %d", g.Number, j.Generations[i-1].Number))
 		}
-		if err := checkShards(g, int(j.Demand.GetShards())); err != nil {
+		if err := errors.Join(checkShards(g, int(j.Demand.GetShards())), checkAbsences(g)); err != nil {
 			errs = append(errs, fmt.Errorf("generation %d: %w", g.Number, err))
 		}
 		isAlike := numerics.AreAlike(g.NumericsClass, j.NumericsClass, j.Demand.GetProgram())

@@ -10,9 +10,9 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// Usage is the time for which workers were members of gangs. It follows from the times in the log:
-// a gang's time is added when the gang ends, and with each UsageCounted. So it does not depend on
-// which coordinator leads, and it outlives the jobs.
+// Usage is the time for which workers were members of gangs, and not absent. It follows from the
+// times in the log: a gang's time is added when the gang ends, and with each UsageCounted. So it
+// does not depend on which coordinator leads, and it outlives the jobs.
 
 const (
 	// CountEvery is how often the leader proposes UsageCounted while there are gangs.
@@ -69,21 +69,43 @@ func (v *View) countGang(j *logpb.Job, nowMs int64) {
 	if !v.HasUpkeep() || len(members) == 0 {
 		return
 	}
-	workers := map[string]int64{} // by kind of device
-	for _, m := range members {
-		workers[DeviceKind(v.Worker(m.WorkerId).GetDevice())]++
+	g, workers := Current(j), map[string]int64{} // those that are present, by kind of device
+	from := max(v.countedMs, g.CreatedMs)
+	for rank, m := range members {
+		device := DeviceKind(v.Worker(m.WorkerId).GetDevice())
+		if a := FindAbsence(g, rank); a != nil {
+			v.countTime(j, device, 1, from, min(nowMs, a.SinceMs))
+		} else {
+			workers[device]++
+		}
 	}
-	from := max(v.countedMs, Current(j).CreatedMs)
-	until := min(nowMs, from+maxUncounted.Milliseconds())
+	for device, n := range workers { // the sums do not depend on the order
+		v.countTime(j, device, n, from, nowMs)
+	}
+	v.mergeOldDays()
+}
+
+// countReturns adds the time that counts have left out for members which are no longer absent. Only
+// the same process can return, so it has had its device all along.
+func (v *View) countReturns(old, j *logpb.Job) {
+	g := Current(j)
+	for _, a := range Current(old).Absent {
+		if FindAbsence(g, int(a.Rank)) == nil {
+			v.countTime(j, DeviceKind(v.Worker(g.Members[a.Rank].WorkerId).GetDevice()), 1, a.SinceMs, v.countedMs)
+		}
+	}
+	v.mergeOldDays()
+}
+
+// countTime adds the time for which a job has had n devices of one kind, up to maxUncounted.
+func (v *View) countTime(j *logpb.Job, device string, n, from, until int64) {
+	until = min(until, from+maxUncounted.Milliseconds())
 	for from < until {
 		end := min(until, (from/dayMs+1)*dayMs)
 		day := time.UnixMilli(from).UTC().Format(time.DateOnly)
-		for device, n := range workers { // the sums do not depend on the order
-			v.addUsage(&logpb.Usage{Day: day, Person: j.Owner, Queue: j.Demand.Queue, Device: device, DeviceMs: n * (end - from)})
-		}
+		v.addUsage(&logpb.Usage{Day: day, Person: j.Owner, Queue: j.Demand.Queue, Device: device, DeviceMs: n * (end - from)})
 		from = end
 	}
-	v.mergeOldDays()
 }
 
 // addUsage takes over u.

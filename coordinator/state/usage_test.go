@@ -97,3 +97,27 @@ func TestOldDaysAreMerged(t *testing.T) {
 	}
 	wantUsage(t, m.view.Usage(), "[ ann cpu 1800][2030-03-05 ann cpu 600][2030-03-06 ann cpu 600]")
 }
+
+func presenceCommand(generation uint64, absent ...*logpb.Absence) *logpb.Command {
+	return &logpb.Command{Command: &logpb.Command_PresenceChanged{PresenceChanged: &logpb.PresenceChanged{
+		JobId: "j", Generation: generation, Absent: absent,
+	}}}
+}
+
+func TestUsageLeavesOutAbsentMembers(t *testing.T) {
+	absentSince := func(rank int32, s int64) *logpb.Absence {
+		return &logpb.Absence{Rank: rank, SinceMs: midnight.UnixMilli() + 1000*s}
+	}
+	m := newUsageState(t, upkeepCommand())
+	m.mustApply(atSecond(0, generationCommand("j", 1, 0, "a", "b")))
+	m.mustApply(atSecond(60, countCommand()))
+	m.mustRefuse(atSecond(61, presenceCommand(2, absentSince(0, 50))), ErrStale)
+	m.mustRefuse(atSecond(61, presenceCommand(1, absentSince(2, 50))), ErrInvalid)
+	m.mustRefuse(atSecond(61, presenceCommand(1, absentSince(1, 50), absentSince(1, 50))), ErrInvalid)
+	m.mustApply(atSecond(72, presenceCommand(1, absentSince(0, 50), absentSince(1, 70))))
+	m.mustApply(atSecond(120, countCommand()))
+	wantUsage(t, m.view.Usage(), "[2030-03-02 ann cpu 130]") // what was counted of a stays
+	m.mustApply(atSecond(130, presenceCommand(1, absentSince(1, 129))))
+	m.mustApply(atSecond(200, failCommand("j", 1)))
+	wantUsage(t, m.view.Usage(), "[2030-03-02 ann cpu 270]") // a has returned, and b has not
+}

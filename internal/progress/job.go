@@ -11,14 +11,18 @@ func DescribeJob(j *rpcpb.JobInfo) State {
 	p := j.GetProgress()
 	s := State{Steps: ringleader.Step(j.Steps), UsersPerSecond: p.GetUsersPerS(), TokensPerSecond: p.GetTokensPerS()}
 	if n := len(j.Generations); n > 0 {
-		s.Generation, s.Workers = ringleader.Generation(j.Generations[n-1].Number), len(j.Generations[n-1].Members)
+		g := j.Generations[n-1]
+		s.Generation, s.Workers = ringleader.Generation(g.Number), len(g.Members)-len(g.Absent)
+		if len(g.Absent) > 0 && j.EndedMs == 0 {
+			s.Waiting = j.Reason
+		}
 	}
 	if n := len(j.Checkpoints); n > 0 {
 		s.Checkpoint = ringleader.Step(j.Checkpoints[n-1].Step)
 	}
 	switch j.State {
 	case rpcpb.JobState_JOB_STATE_QUEUED, rpcpb.JobState_JOB_STATE_PAUSED:
-		s.Waiting = j.Reason
+		s.Waiting, s.Workers = j.Reason, 0
 	case rpcpb.JobState_JOB_STATE_SUCCEEDED, rpcpb.JobState_JOB_STATE_FAILED, rpcpb.JobState_JOB_STATE_CANCELLED:
 		s.isOver = true
 	}

@@ -28,10 +28,13 @@ func TestUndrain(t *testing.T) {
 	first := d.startWorker("w", "cpu")
 	run("worker", "drain", "w")
 	first.waitExit()
+	if out := run("worker", "list"); !regexp.MustCompile(`\nw +drained `).MatchString(out) {
+		t.Errorf("worker list after the process has ended:\n%s", out)
+	}
 	second := d.startDaemon(nil, append([]string{"worker", "--id", "w", "--dir", filepath.Join(d.dir, "w"), "--allow-programs"}, d.flags...)...)
 	deadline, tick := time.After(limit), time.NewTicker(50*time.Millisecond)
 	defer tick.Stop()
-	for !describe().Drained {
+	for !describe().AwaitsUndrain() {
 		select {
 		case <-tick.C:
 		case <-second.attached:

@@ -190,6 +190,7 @@ type Command struct {
 	//	*Command_JobForgotten
 	//	*Command_JobPruned
 	//	*Command_JobRelocated
+	//	*Command_PresenceChanged
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -561,6 +562,15 @@ func (x *Command) GetJobRelocated() *JobRelocated {
 	return nil
 }
 
+func (x *Command) GetPresenceChanged() *PresenceChanged {
+	if x != nil {
+		if x, ok := x.Command.(*Command_PresenceChanged); ok {
+			return x.PresenceChanged
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -705,6 +715,10 @@ type Command_JobRelocated struct {
 	JobRelocated *JobRelocated `protobuf:"bytes,180,opt,name=job_relocated,json=jobRelocated,proto3,oneof"`
 }
 
+type Command_PresenceChanged struct {
+	PresenceChanged *PresenceChanged `protobuf:"bytes,210,opt,name=presence_changed,json=presenceChanged,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -774,6 +788,8 @@ func (*Command_JobForgotten) isCommand_Command() {}
 func (*Command_JobPruned) isCommand_Command() {}
 
 func (*Command_JobRelocated) isCommand_Command() {}
+
+func (*Command_PresenceChanged) isCommand_Command() {}
 
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
@@ -2211,6 +2227,7 @@ type ProgressMarked struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Mark          *Mark                  `protobuf:"bytes,2,opt,name=mark,proto3" json:"mark,omitempty"`
+	Sketch        *Sketch                `protobuf:"bytes,210,opt,name=sketch,proto3" json:"sketch,omitempty"` // replaces the job's, if present; set only if all coordinators know it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2255,6 +2272,13 @@ func (x *ProgressMarked) GetJobId() string {
 func (x *ProgressMarked) GetMark() *Mark {
 	if x != nil {
 		return x.Mark
+	}
+	return nil
+}
+
+func (x *ProgressMarked) GetSketch() *Sketch {
+	if x != nil {
+		return x.Sketch
 	}
 	return nil
 }
@@ -3379,7 +3403,8 @@ type Job struct {
 	// Those who may read its weights may read its project or stored files too. Before version 0.13,
 	// only its owner could.
 	SharesFiles   bool         `protobuf:"varint,180,opt,name=shares_files,json=sharesFiles,proto3" json:"shares_files,omitempty"`
-	Moves         []*StoreMove `protobuf:"bytes,181,rep,name=moves,proto3" json:"moves,omitempty"` // oldest first; its stored record may lack the last ones
+	Moves         []*StoreMove `protobuf:"bytes,181,rep,name=moves,proto3" json:"moves,omitempty"`   // oldest first; its stored record may lack the last ones
+	Sketch        *Sketch      `protobuf:"bytes,210,opt,name=sketch,proto3" json:"sketch,omitempty"` // as of the end of its last gang
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3715,6 +3740,13 @@ func (x *Job) GetMoves() []*StoreMove {
 	return nil
 }
 
+func (x *Job) GetSketch() *Sketch {
+	if x != nil {
+		return x.Sketch
+	}
+	return nil
+}
+
 // Outcome is what the state keeps of the spec and the histories of an archived job.
 type Outcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3944,7 +3976,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x14logpb/recovery.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x11logpb/start.proto\x1a\x13logpb/upgrade.proto\"\xcc\x14\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x14logpb/presence.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x14logpb/recovery.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x11logpb/start.proto\x1a\x13logpb/upgrade.proto\"\x9e\x15\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -3989,7 +4021,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rjob_forgotten\x18\xab\x01 \x01(\v2\x1f.ringleader.log.v1.ForgottenJobH\x00R\fjobForgotten\x12>\n" +
 	"\n" +
 	"job_pruned\x18\xac\x01 \x01(\v2\x1c.ringleader.log.v1.JobPrunedH\x00R\tjobPruned\x12G\n" +
-	"\rjob_relocated\x18\xb4\x01 \x01(\v2\x1f.ringleader.log.v1.JobRelocatedH\x00R\fjobRelocatedB\t\n" +
+	"\rjob_relocated\x18\xb4\x01 \x01(\v2\x1f.ringleader.log.v1.JobRelocatedH\x00R\fjobRelocated\x12P\n" +
+	"\x10presence_changed\x18\xd2\x01 \x01(\v2\".ringleader.log.v1.PresenceChangedH\x00R\x0fpresenceChangedB\t\n" +
 	"\acommand\"\xe8\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
@@ -4146,10 +4179,11 @@ const file_logpb_log_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x1c\n" +
 	"\tdirectory\x18\x03 \x01(\tR\tdirectory\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"T\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x88\x01\n" +
 	"\x0eProgressMarked\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
-	"\x04mark\x18\x02 \x01(\v2\x17.ringleader.log.v1.MarkR\x04mark\"E\n" +
+	"\x04mark\x18\x02 \x01(\v2\x17.ringleader.log.v1.MarkR\x04mark\x122\n" +
+	"\x06sketch\x18\xd2\x01 \x01(\v2\x19.ringleader.log.v1.SketchR\x06sketch\"E\n" +
 	"\fJobFinishing\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4239,7 +4273,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12#\n" +
-	"\fpredecessors\x18\xaa\x01 \x03(\tR\fpredecessors\"\xc0\r\n" +
+	"\fpredecessors\x18\xaa\x01 \x03(\tR\fpredecessors\"\xf4\r\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -4290,7 +4324,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\fsearch_after\x18\xaa\x01 \x01(\x03H\x00R\vsearchAfter\x88\x01\x01\x12\x17\n" +
 	"\x06pruned\x18\xab\x01 \x01(\bR\x06pruned\x12\"\n" +
 	"\fshares_files\x18\xb4\x01 \x01(\bR\vsharesFiles\x123\n" +
-	"\x05moves\x18\xb5\x01 \x03(\v2\x1c.ringleader.log.v1.StoreMoveR\x05movesB\x0f\n" +
+	"\x05moves\x18\xb5\x01 \x03(\v2\x1c.ringleader.log.v1.StoreMoveR\x05moves\x122\n" +
+	"\x06sketch\x18\xd2\x01 \x01(\v2\x19.ringleader.log.v1.SketchR\x06sketchB\x0f\n" +
 	"\r_search_after\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
@@ -4394,21 +4429,23 @@ var file_logpb_log_proto_goTypes = []any{
 	(*StartChosen)(nil),         // 46: ringleader.log.v1.StartChosen
 	(*StoreSearched)(nil),       // 47: ringleader.log.v1.StoreSearched
 	(*ForgottenJob)(nil),        // 48: ringleader.log.v1.ForgottenJob
-	(*Checkpoint)(nil),          // 49: ringleader.log.v1.Checkpoint
-	(*Start)(nil),               // 50: ringleader.log.v1.Start
-	(*Admission)(nil),           // 51: ringleader.log.v1.Admission
-	(*Worker)(nil),              // 52: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 53: ringleader.log.v1.Generation
-	(*Metric)(nil),              // 54: ringleader.log.v1.Metric
-	(*Mark)(nil),                // 55: ringleader.log.v1.Mark
-	(*Detail)(nil),              // 56: ringleader.log.v1.Detail
-	(*Dispute)(nil),             // 57: ringleader.log.v1.Dispute
-	(*Queue)(nil),               // 58: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 59: ringleader.log.v1.Secret
-	(*Retired)(nil),             // 60: ringleader.log.v1.Retired
-	(*Event)(nil),               // 61: ringleader.log.v1.Event
-	(*Score)(nil),               // 62: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 63: ringleader.log.v1.Extremes
+	(*PresenceChanged)(nil),     // 49: ringleader.log.v1.PresenceChanged
+	(*Checkpoint)(nil),          // 50: ringleader.log.v1.Checkpoint
+	(*Start)(nil),               // 51: ringleader.log.v1.Start
+	(*Admission)(nil),           // 52: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 53: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 54: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 55: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 56: ringleader.log.v1.Mark
+	(*Sketch)(nil),              // 57: ringleader.log.v1.Sketch
+	(*Detail)(nil),              // 58: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 59: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 60: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 61: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 62: ringleader.log.v1.Retired
+	(*Event)(nil),               // 63: ringleader.log.v1.Event
+	(*Score)(nil),               // 64: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 65: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -4446,65 +4483,68 @@ var file_logpb_log_proto_depIdxs = []int32{
 	48, // 32: ringleader.log.v1.Command.job_forgotten:type_name -> ringleader.log.v1.ForgottenJob
 	10, // 33: ringleader.log.v1.Command.job_pruned:type_name -> ringleader.log.v1.JobPruned
 	8,  // 34: ringleader.log.v1.Command.job_relocated:type_name -> ringleader.log.v1.JobRelocated
-	4,  // 35: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	49, // 36: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	50, // 37: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
-	39, // 38: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	51, // 39: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	38, // 40: ringleader.log.v1.Demand.stored_files:type_name -> ringleader.log.v1.StoredFiles
-	4,  // 41: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 42: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 43: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	9,  // 44: ringleader.log.v1.JobRelocated.move:type_name -> ringleader.log.v1.StoreMove
-	49, // 45: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	52, // 46: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	53, // 47: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	49, // 48: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	49, // 49: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	54, // 50: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	55, // 51: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 52: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	56, // 53: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	56, // 54: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	56, // 55: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	56, // 56: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	54, // 57: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	40, // 58: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	35, // 59: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	57, // 60: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	35, // 61: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	52, // 62: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	32, // 63: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	58, // 64: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	30, // 65: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	59, // 66: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	34, // 67: ringleader.log.v1.Snapshot.restore:type_name -> ringleader.log.v1.Restore
-	48, // 68: ringleader.log.v1.Snapshot.forgotten:type_name -> ringleader.log.v1.ForgottenJob
-	4,  // 69: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 70: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 71: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	55, // 72: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	53, // 73: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	49, // 74: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	60, // 75: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	61, // 76: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	62, // 77: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	57, // 78: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	49, // 79: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	37, // 80: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	54, // 81: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	36, // 82: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	63, // 83: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	49, // 84: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	50, // 85: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
-	9,  // 86: ringleader.log.v1.Job.moves:type_name -> ringleader.log.v1.StoreMove
-	49, // 87: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	49, // 88: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	89, // [89:89] is the sub-list for method output_type
-	89, // [89:89] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	49, // 35: ringleader.log.v1.Command.presence_changed:type_name -> ringleader.log.v1.PresenceChanged
+	4,  // 36: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	50, // 37: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	51, // 38: ringleader.log.v1.JobSubmitted.start:type_name -> ringleader.log.v1.Start
+	39, // 39: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	52, // 40: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	38, // 41: ringleader.log.v1.Demand.stored_files:type_name -> ringleader.log.v1.StoredFiles
+	4,  // 42: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 43: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 44: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	9,  // 45: ringleader.log.v1.JobRelocated.move:type_name -> ringleader.log.v1.StoreMove
+	50, // 46: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	53, // 47: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	54, // 48: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	50, // 49: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	50, // 50: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	55, // 51: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	56, // 52: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	57, // 53: ringleader.log.v1.ProgressMarked.sketch:type_name -> ringleader.log.v1.Sketch
+	0,  // 54: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	58, // 55: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	58, // 56: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	58, // 57: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	58, // 58: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	55, // 59: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	40, // 60: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	35, // 61: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	59, // 62: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	35, // 63: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	53, // 64: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	32, // 65: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	60, // 66: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	30, // 67: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	61, // 68: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	34, // 69: ringleader.log.v1.Snapshot.restore:type_name -> ringleader.log.v1.Restore
+	48, // 70: ringleader.log.v1.Snapshot.forgotten:type_name -> ringleader.log.v1.ForgottenJob
+	4,  // 71: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 72: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 73: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	56, // 74: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	54, // 75: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	50, // 76: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	62, // 77: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	63, // 78: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	64, // 79: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	59, // 80: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	50, // 81: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	37, // 82: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	55, // 83: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	36, // 84: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	65, // 85: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	50, // 86: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	51, // 87: ringleader.log.v1.Job.start:type_name -> ringleader.log.v1.Start
+	9,  // 88: ringleader.log.v1.Job.moves:type_name -> ringleader.log.v1.StoreMove
+	57, // 89: ringleader.log.v1.Job.sketch:type_name -> ringleader.log.v1.Sketch
+	50, // 90: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	50, // 91: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	92, // [92:92] is the sub-list for method output_type
+	92, // [92:92] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -4513,6 +4553,7 @@ func file_logpb_log_proto_init() {
 		return
 	}
 	file_logpb_admission_proto_init()
+	file_logpb_presence_proto_init()
 	file_logpb_queue_proto_init()
 	file_logpb_record_proto_init()
 	file_logpb_recovery_proto_init()
@@ -4556,6 +4597,7 @@ func file_logpb_log_proto_init() {
 		(*Command_JobForgotten)(nil),
 		(*Command_JobPruned)(nil),
 		(*Command_JobRelocated)(nil),
+		(*Command_PresenceChanged)(nil),
 	}
 	file_logpb_log_proto_msgTypes[14].OneofWrappers = []any{}
 	file_logpb_log_proto_msgTypes[33].OneofWrappers = []any{}

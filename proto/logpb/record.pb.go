@@ -34,8 +34,10 @@ type Worker struct {
 	NumericsClass  string                 `protobuf:"bytes,6,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"`
 	SplitsSegments bool                   `protobuf:"varint,8,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // see Generation.split_segments
 	Label          map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// A person has told this process to leave. No rule of the log reads it.
+	Drained       bool `protobuf:"varint,210,opt,name=drained,proto3" json:"drained,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Worker) Reset() {
@@ -124,7 +126,14 @@ func (x *Worker) GetLabel() map[string]string {
 	return nil
 }
 
-// Generation is one membership of a gang. A generation never changes.
+func (x *Worker) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
+// Generation is one membership of a gang. Its members and their shards never change.
 type Generation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -147,7 +156,11 @@ type Generation struct {
 	// Ranks that bring a state which does not count, and drop it. Invariant: they are no holders.
 	Discards []int32 `protobuf:"varint,18,rep,packed,name=discards,proto3" json:"discards,omitempty"`
 	// All gradients travel in gRPC streams. No rule of the log reads it, so it needs no log version.
-	RingGrpc      bool `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
+	RingGrpc bool       `protobuf:"varint,130,opt,name=ring_grpc,json=ringGrpc,proto3" json:"ring_grpc,omitempty"`
+	Absent   []*Absence `protobuf:"bytes,210,rep,name=absent,proto3" json:"absent,omitempty"` // Invariant: by ascending rank
+	// When the job was left without a gang. 0 if the next generation has followed at once, and before
+	// version 0.14.
+	EndedMs       int64 `protobuf:"varint,211,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -315,6 +328,81 @@ func (x *Generation) GetRingGrpc() bool {
 	return false
 }
 
+func (x *Generation) GetAbsent() []*Absence {
+	if x != nil {
+		return x.Absent
+	}
+	return nil
+}
+
+func (x *Generation) GetEndedMs() int64 {
+	if x != nil {
+		return x.EndedMs
+	}
+	return 0
+}
+
+// Absence says that a member is gone from a gang that can no longer train.
+type Absence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rank          int32                  `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"`
+	SinceMs       int64                  `protobuf:"varint,2,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // the member counts for usage until then
+	Drained       bool                   `protobuf:"varint,3,opt,name=drained,proto3" json:"drained,omitempty"`                // it was told to leave
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Absence) Reset() {
+	*x = Absence{}
+	mi := &file_logpb_record_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Absence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Absence) ProtoMessage() {}
+
+func (x *Absence) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_record_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Absence.ProtoReflect.Descriptor instead.
+func (*Absence) Descriptor() ([]byte, []int) {
+	return file_logpb_record_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Absence) GetRank() int32 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
+func (x *Absence) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
+func (x *Absence) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
 // Member is a worker's place in a generation.
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -328,7 +416,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_logpb_record_proto_msgTypes[2]
+	mi := &file_logpb_record_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -340,7 +428,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_record_proto_msgTypes[2]
+	mi := &file_logpb_record_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -353,7 +441,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_logpb_record_proto_rawDescGZIP(), []int{2}
+	return file_logpb_record_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -406,7 +494,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_logpb_record_proto_msgTypes[3]
+	mi := &file_logpb_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -418,7 +506,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_record_proto_msgTypes[3]
+	mi := &file_logpb_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -431,7 +519,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_logpb_record_proto_rawDescGZIP(), []int{3}
+	return file_logpb_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Checkpoint) GetStep() int64 {
@@ -539,7 +627,7 @@ type Dispute struct {
 
 func (x *Dispute) Reset() {
 	*x = Dispute{}
-	mi := &file_logpb_record_proto_msgTypes[4]
+	mi := &file_logpb_record_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +639,7 @@ func (x *Dispute) String() string {
 func (*Dispute) ProtoMessage() {}
 
 func (x *Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_record_proto_msgTypes[4]
+	mi := &file_logpb_record_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +652,7 @@ func (x *Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispute.ProtoReflect.Descriptor instead.
 func (*Dispute) Descriptor() ([]byte, []int) {
-	return file_logpb_record_proto_rawDescGZIP(), []int{4}
+	return file_logpb_record_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Dispute) GetGeneration() uint64 {
@@ -613,7 +701,7 @@ type Retired struct {
 
 func (x *Retired) Reset() {
 	*x = Retired{}
-	mi := &file_logpb_record_proto_msgTypes[5]
+	mi := &file_logpb_record_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +713,7 @@ func (x *Retired) String() string {
 func (*Retired) ProtoMessage() {}
 
 func (x *Retired) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_record_proto_msgTypes[5]
+	mi := &file_logpb_record_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +726,7 @@ func (x *Retired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retired.ProtoReflect.Descriptor instead.
 func (*Retired) Descriptor() ([]byte, []int) {
-	return file_logpb_record_proto_rawDescGZIP(), []int{5}
+	return file_logpb_record_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Retired) GetDirectory() string {
@@ -672,7 +760,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_logpb_record_proto_msgTypes[6]
+	mi := &file_logpb_record_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +772,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_record_proto_msgTypes[6]
+	mi := &file_logpb_record_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +785,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_logpb_record_proto_rawDescGZIP(), []int{6}
+	return file_logpb_record_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Mark) GetGeneration() uint64 {
@@ -756,6 +844,67 @@ func (x *Mark) GetSteps() int64 {
 	return 0
 }
 
+// Sketch has a few points of a job's curves, by increasing step. The lists are equally long.
+type Sketch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Steps         []int64                `protobuf:"varint,1,rep,packed,name=steps,proto3" json:"steps,omitempty"`
+	Losses        []float64              `protobuf:"fixed64,2,rep,packed,name=losses,proto3" json:"losses,omitempty"`
+	UsersPerS     []float64              `protobuf:"fixed64,3,rep,packed,name=users_per_s,json=usersPerS,proto3" json:"users_per_s,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sketch) Reset() {
+	*x = Sketch{}
+	mi := &file_logpb_record_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sketch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sketch) ProtoMessage() {}
+
+func (x *Sketch) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_record_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sketch.ProtoReflect.Descriptor instead.
+func (*Sketch) Descriptor() ([]byte, []int) {
+	return file_logpb_record_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Sketch) GetSteps() []int64 {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Sketch) GetLosses() []float64 {
+	if x != nil {
+		return x.Losses
+	}
+	return nil
+}
+
+func (x *Sketch) GetUsersPerS() []float64 {
+	if x != nil {
+		return x.UsersPerS
+	}
+	return nil
+}
+
 // Event is one line of a job's history.
 type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -769,7 +918,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_logpb_record_proto_msgTypes[7]
+	mi := &file_logpb_record_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -781,7 +930,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_record_proto_msgTypes[7]
+	mi := &file_logpb_record_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -794,7 +943,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_logpb_record_proto_rawDescGZIP(), []int{7}
+	return file_logpb_record_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -842,7 +991,7 @@ type Detail struct {
 
 func (x *Detail) Reset() {
 	*x = Detail{}
-	mi := &file_logpb_record_proto_msgTypes[8]
+	mi := &file_logpb_record_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +1003,7 @@ func (x *Detail) String() string {
 func (*Detail) ProtoMessage() {}
 
 func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_record_proto_msgTypes[8]
+	mi := &file_logpb_record_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +1016,7 @@ func (x *Detail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detail.ProtoReflect.Descriptor instead.
 func (*Detail) Descriptor() ([]byte, []int) {
-	return file_logpb_record_proto_rawDescGZIP(), []int{8}
+	return file_logpb_record_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Detail) GetKind() string {
@@ -930,7 +1079,7 @@ var File_logpb_record_proto protoreflect.FileDescriptor
 
 const file_logpb_record_proto_rawDesc = "" +
 	"\n" +
-	"\x12logpb/record.proto\x12\x11ringleader.log.v1\"\xd4\x02\n" +
+	"\x12logpb/record.proto\x12\x11ringleader.log.v1\"\xef\x02\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -939,11 +1088,12 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\x06device\x18\x05 \x01(\tR\x06device\x12%\n" +
 	"\x0enumerics_class\x18\x06 \x01(\tR\rnumericsClass\x12'\n" +
 	"\x0fsplits_segments\x18\b \x01(\bR\x0esplitsSegments\x12:\n" +
-	"\x05label\x18\t \x03(\v2$.ringleader.log.v1.Worker.LabelEntryR\x05label\x1a8\n" +
+	"\x05label\x18\t \x03(\v2$.ringleader.log.v1.Worker.LabelEntryR\x05label\x12\x19\n" +
+	"\adrained\x18\xd2\x01 \x01(\bR\adrained\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\xeb\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\xbc\x05\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
@@ -971,7 +1121,13 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\x06causes\x18\x10 \x03(\v2\x19.ringleader.log.v1.DetailR\x06causes\x12\x18\n" +
 	"\adoubted\x18\x11 \x03(\x05R\adoubted\x12\x1a\n" +
 	"\bdiscards\x18\x12 \x03(\x05R\bdiscards\x12\x1c\n" +
-	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpc\"y\n" +
+	"\tring_grpc\x18\x82\x01 \x01(\bR\bringGrpc\x123\n" +
+	"\x06absent\x18\xd2\x01 \x03(\v2\x1a.ringleader.log.v1.AbsenceR\x06absent\x12\x1a\n" +
+	"\bended_ms\x18\xd3\x01 \x01(\x03R\aendedMs\"R\n" +
+	"\aAbsence\x12\x12\n" +
+	"\x04rank\x18\x01 \x01(\x05R\x04rank\x12\x19\n" +
+	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12\x18\n" +
+	"\adrained\x18\x03 \x01(\bR\adrained\"y\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -1018,7 +1174,11 @@ const file_logpb_record_proto_rawDesc = "" +
 	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x12\x1d\n" +
 	"\n" +
 	"trained_ms\x18\a \x01(\x03R\ttrainedMs\x12\x14\n" +
-	"\x05steps\x18\b \x01(\x03R\x05steps\"\x7f\n" +
+	"\x05steps\x18\b \x01(\x03R\x05steps\"V\n" +
+	"\x06Sketch\x12\x14\n" +
+	"\x05steps\x18\x01 \x03(\x03R\x05steps\x12\x16\n" +
+	"\x06losses\x18\x02 \x03(\x01R\x06losses\x12\x1e\n" +
+	"\vusers_per_s\x18\x03 \x03(\x01R\tusersPerS\"\x7f\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x12\n" +
@@ -1050,29 +1210,32 @@ func file_logpb_record_proto_rawDescGZIP() []byte {
 	return file_logpb_record_proto_rawDescData
 }
 
-var file_logpb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_logpb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_logpb_record_proto_goTypes = []any{
 	(*Worker)(nil),     // 0: ringleader.log.v1.Worker
 	(*Generation)(nil), // 1: ringleader.log.v1.Generation
-	(*Member)(nil),     // 2: ringleader.log.v1.Member
-	(*Checkpoint)(nil), // 3: ringleader.log.v1.Checkpoint
-	(*Dispute)(nil),    // 4: ringleader.log.v1.Dispute
-	(*Retired)(nil),    // 5: ringleader.log.v1.Retired
-	(*Mark)(nil),       // 6: ringleader.log.v1.Mark
-	(*Event)(nil),      // 7: ringleader.log.v1.Event
-	(*Detail)(nil),     // 8: ringleader.log.v1.Detail
-	nil,                // 9: ringleader.log.v1.Worker.LabelEntry
+	(*Absence)(nil),    // 2: ringleader.log.v1.Absence
+	(*Member)(nil),     // 3: ringleader.log.v1.Member
+	(*Checkpoint)(nil), // 4: ringleader.log.v1.Checkpoint
+	(*Dispute)(nil),    // 5: ringleader.log.v1.Dispute
+	(*Retired)(nil),    // 6: ringleader.log.v1.Retired
+	(*Mark)(nil),       // 7: ringleader.log.v1.Mark
+	(*Sketch)(nil),     // 8: ringleader.log.v1.Sketch
+	(*Event)(nil),      // 9: ringleader.log.v1.Event
+	(*Detail)(nil),     // 10: ringleader.log.v1.Detail
+	nil,                // 11: ringleader.log.v1.Worker.LabelEntry
 }
 var file_logpb_record_proto_depIdxs = []int32{
-	9, // 0: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	2, // 1: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	8, // 2: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	8, // 3: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	11, // 0: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	3,  // 1: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	10, // 2: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	2,  // 3: ringleader.log.v1.Generation.absent:type_name -> ringleader.log.v1.Absence
+	10, // 4: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	5,  // [5:5] is the sub-list for method output_type
+	5,  // [5:5] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_logpb_record_proto_init() }
@@ -1080,14 +1243,14 @@ func file_logpb_record_proto_init() {
 	if File_logpb_record_proto != nil {
 		return
 	}
-	file_logpb_record_proto_msgTypes[3].OneofWrappers = []any{}
+	file_logpb_record_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_record_proto_rawDesc), len(file_logpb_record_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

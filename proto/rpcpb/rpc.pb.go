@@ -461,7 +461,7 @@ type WorkerInfo struct {
 	RingClear bool   `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
 	Version   string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`          // of the worker's program; empty if it is away or does not say
 	Programs  *bool  `protobuf:"varint,12,opt,name=programs,proto3,oneof" json:"programs,omitempty"` // the worker runs programs; absent if it is away or does not say
-	Drained   bool   `protobuf:"varint,13,opt,name=drained,proto3" json:"drained,omitempty"`         // the worker waits for UndrainWorker
+	Drained   bool   `protobuf:"varint,13,opt,name=drained,proto3" json:"drained,omitempty"`         // the worker waits for UndrainWorker, or with left: will do so
 	Load      *Load  `protobuf:"bytes,14,opt,name=load,proto3" json:"load,omitempty"`                // absent if the worker is away or does not say
 	Loading   string `protobuf:"bytes,100,opt,name=loading,proto3" json:"loading,omitempty"`         // the job whose environment, data or state the worker is loading
 	Left      bool   `protobuf:"varint,110,opt,name=left,proto3" json:"left,omitempty"`              // the worker is not attached, and has told this leader that it would stop

@@ -6,6 +6,7 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/history"
@@ -37,6 +38,7 @@ type Job struct {
 	Steps        int64     `json:"steps"` // 0: not known yet, because the job counts epochs
 	Submitted    time.Time `json:"submitted"`
 	Ended        time.Time `json:"ended,omitzero"`
+	Workers      int       `json:"workers"` // that the job has now
 	// Progress is that of the newest generation. It is missing until the first step.
 	Progress    *Progress       `json:"progress,omitempty"`
 	Generations []Generation    `json:"generations"` // a list of jobs has only the newest
@@ -73,6 +75,22 @@ func (j Job) Store() string {
 	return spec.How.Store
 }
 
+// Gang returns the generation of a job that is running or finishing, and nil for other jobs.
+func (j Job) Gang() *Generation {
+	if n := len(j.Generations); n > 0 && (j.State == "running" || j.State == "finishing") {
+		return &j.Generations[n-1]
+	}
+	return nil
+}
+
+// ShownState returns the state for people. A job that has lost workers and cannot train is waiting.
+func (j Job) ShownState() string {
+	if g := j.Gang(); g != nil && len(g.Absent) > 0 {
+		return "waiting"
+	}
+	return j.State
+}
+
 // LacksBest reports whether the job's best evaluation has no checkpoint.
 func (j Job) LacksBest() bool { return j.BestEvaluation != nil && !j.BestEvaluation.Stored }
 
@@ -85,7 +103,7 @@ type Progress struct {
 	Loss       float64 `json:"loss"`
 	Users      uint64  `json:"users"` // trained by the job
 	Tokens     uint64  `json:"tokens"`
-	// Moving averages over steps.
+	// Moving averages over steps. They are missing while the job does not train.
 	UsersPerS    float64   `json:"users_per_s,omitempty"`
 	TokensPerS   float64   `json:"tokens_per_s,omitempty"`
 	StepSeconds  float64   `json:"step_s,omitempty"`
@@ -104,6 +122,38 @@ type Generation struct {
 	Causes    []Cause   `json:"causes,omitempty"` // what Reason says
 	// RingTransport is auto or grpc. It is missing if the gang exchanges no gradients.
 	RingTransport string `json:"ring_transport,omitempty"`
+	// Ended is missing until the generation is replaced, or the job is left without one.
+	Ended  time.Time `json:"ended,omitzero"`
+	Absent []Absence `json:"absent,omitempty"`
+}
+
+// Absence says that a member was gone before its generation ended.
+type Absence struct {
+	Worker  string    `json:"worker"`
+	Since   time.Time `json:"since"`
+	Drained bool      `json:"drained"` // it was told to leave; otherwise it is lost
+}
+
+// FindAbsence returns the absence of a member, if it has one.
+func (g Generation) FindAbsence(worker string) (_ Absence, isAbsent bool) {
+	if i := slices.IndexFunc(g.Absent, func(a Absence) bool { return a.Worker == worker }); i >= 0 {
+		return g.Absent[i], true
+	}
+	return Absence{}, false
+}
+
+func describeGeneration(g *rpcpb.GenerationInfo) Generation {
+	o := Generation{
+		Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason,
+		Created: timeOfMillis(g.CreatedMs), Causes: describeCauses(g), RingTransport: g.RingTransport,
+	}
+	if g.EndedMs != 0 {
+		o.Ended = timeOfMillis(g.EndedMs)
+	}
+	for _, a := range g.Absent {
+		o.Absent = append(o.Absent, Absence{a.Worker, timeOfMillis(a.SinceMs), a.Drained})
+	}
+	return o
 }
 
 // Checkpoint is a stored state of a job.
@@ -182,10 +232,10 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 		}
 	}
 	for _, g := range j.Generations {
-		o.Generations = append(o.Generations, Generation{
-			Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason,
-			Created: timeOfMillis(g.CreatedMs), Causes: describeCauses(g), RingTransport: g.RingTransport,
-		})
+		o.Generations = append(o.Generations, describeGeneration(g))
+	}
+	if g := o.Gang(); g != nil {
+		o.Workers = len(g.Members) - len(g.Absent)
 	}
 	o.Archived, o.Deleting, o.Kept = j.Archived, j.Deleting, j.Kept
 	o.StoredFiles = int(j.StoredFiles.GetCount())

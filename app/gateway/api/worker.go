@@ -27,7 +27,8 @@ type Worker struct {
 	// allowed or refused: jobs with a what.program. It is missing if the worker is away or does not
 	// say.
 	Programs string `json:"programs,omitempty"`
-	// Drained says that the worker was started again after a drain, and waits. Its State is away.
+	// Drained says that a person has drained the worker. Its State is away. Unless Left is set too,
+	// it has been started again, and waits.
 	Drained bool `json:"drained"`
 	// Load is missing if the worker is away or does not say.
 	Load *Load `json:"load,omitempty"`
@@ -59,6 +60,9 @@ func (w Worker) ShownState() string {
 	}
 	return w.State
 }
+
+// AwaitsUndrain reports whether the worker is running, and can be undrained.
+func (w Worker) AwaitsUndrain() bool { return w.Drained && !w.Left }
 
 // DescribeAllWorkers returns the workers of a cluster by id, with those that are drained. The
 // result is not nil.
