@@ -17,6 +17,7 @@ modules() {
     GOOS=linux GOARCH=amd64 CGO_ENABLED=1 go list -e -deps -tags "$tags" -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/ringleader
   done | LC_ALL=C sort -u
   echo "Go $(go env GOROOT)"
+  echo "Idiomorph $PWD/app/gateway/static/idiomorph"
   echo "uPlot $PWD/app/gateway/static/uplot"
 }
 
@@ -27,6 +28,7 @@ identify() {
   [[ $text != *"Apache License"* ]] || names+=(Apache-2.0)
   [[ $text != *"Mozilla Public License"* ]] || names+=(MPL-2.0)
   [[ $text != *" is hereby granted, free of charge"* ]] || names+=(MIT)
+  [[ $text != *"Zero-Clause BSD"* ]] || names+=(0BSD)
   if [[ $text == *"SPDX-License-Identifier: BSD-3-Clause OR GPL-2.0-only"* ]]; then
     names+=(BSD-3-Clause) # the user chooses
   elif [[ $text == *"Redistribution and use in source and binary forms"* ]]; then

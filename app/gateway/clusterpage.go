@@ -41,7 +41,7 @@ func (w workerRow) Activity() string {
 	if w.Loading != "" {
 		return "loading"
 	}
-	if w.Left {
+	if w.Left && !w.Drained {
 		return "left"
 	}
 	return w.ShownState()

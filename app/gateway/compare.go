@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -73,7 +74,7 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 	for _, name := range slices.SortedFunc(maps.Keys(byName), compareNames) {
 		v.Plots = append(v.Plots, newPlot(name, name == "loss", byName[name], steps, nil))
 		for i, c := range byName[name] {
-			v.Data.Curves = append(v.Data.Curves, namedCurve{c, v.Jobs[i].Name + " " + v.Jobs[i].ID})
+			v.Data.Curves = append(v.Data.Curves, namedCurve{c, cmp.Or(sweep.ChosenKey(v.Jobs[i].Key), v.Jobs[i].Name) + " " + v.Jobs[i].ID})
 		}
 	}
 	kind, _ := commonKind(v.Jobs)

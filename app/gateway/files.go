@@ -181,28 +181,16 @@ const (
 func (g *Gateway) viewFiles(ctx context.Context, s *session, j api.Job) (v filesView) {
 	ctx, cancel := context.WithTimeout(ctx, filesLimit)
 	defer cancel()
-	read, closeLogs, err := g.openLogs(ctx, s, j, "")
-	if status.Code(err) == codes.PermissionDenied && !isOwner(s, j.Owner) {
-		return filesView{Problem: "Logs, weights and outputs are for the job's owner, for administrators, and for a queue that shares its jobs."}
-	}
-	if err == nil {
-		defer closeLogs()
-		v.HasLogs, v.HasWeights = true, g.ReadLogs == nil
-		v.Lines, err = read()
-	}
-	if err != nil {
-		v.Problem = describeProblem(err).Detail
+	tail := logTail{g: g, s: s, job: j}
+	defer tail.close()
+	tail.update(ctx)
+	if v = tail.view; tail.isDenied {
+		return v
 	}
 	if store, err := g.openStore(ctx, s, j.ID); err == nil {
 		defer store.Close()
 		files, _ := outputs.ListOfRun(ctx, store, j.Run) // the logs have the problems of the store
 		v.Outputs = linkOutputs(j.ID, files)
-	}
-	v.Lines = v.Lines[max(0, len(v.Lines)-shownLines):]
-	for _, l := range v.Lines {
-		if l.Fields["job"] == j.ID {
-			delete(l.Fields, "job") // the page says it
-		}
 	}
 	return v
 }

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -22,9 +24,12 @@ var formats = template.FuncMap{
 	"bytes":   printable.Bytes,
 	"key":     sweep.ChosenKey,
 	"ago":     func(t time.Time) string { return formatDuration(time.Since(t)) + " ago" },
-	"date":    func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
-	"clock":   func(t time.Time) string { return t.UTC().Format("15:04:05") },
+	"date":    formatDate,
+	"clock":   func(t time.Time) string { return t.UTC().Format("15:04:05 UTC") },
+	"lines":   func(text string) []string { return slices.Collect(strings.Lines(text)) },
 }
+
+func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // formatCount writes a number with a thin space between thousands, in which it does not break.
 func formatCount(n int64) string {

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 )
 
 // lanes is a picture with a row for each worker and a bar for each generation that it trained in.
+// The time in which the job was paused or waited, or the worker was gone, stays empty.
 type lanes struct {
 	Rows  []lane
 	Ticks []string // times since the first generation, evenly apart
@@ -52,19 +54,24 @@ func drawLanes(j *api.Job, now time.Time) *lanes {
 		if n+1 < len(j.Generations) {
 			until, next = j.Generations[n+1].Created, j.Generations[n+1]
 		}
+		until = cmp.Or(g.Ended, until)
 		for rank, id := range g.Members {
 			if _, known := rows[id]; !known {
 				rows[id] = len(rows)
 				l.Rows = append(l.Rows, lane{Name: id})
 			}
 			row := &l.Rows[rows[id]]
-			x, width := at(g.Created), max(at(until)-at(g.Created)-1, 1)
+			absence, isAbsent := g.FindAbsence(id)
+			x, width := at(g.Created), max(at(cmp.Or(absence.Since, until))-at(g.Created)-1, 1)
 			row.Spans = append(row.Spans, laneSpan{
 				coordinate(x), coordinate(width), fmt.Sprintf("%s: rank %d of generation %d, from step %d: %s",
 					id, rank, g.Number, g.FirstStep, g.Reason), n%2 == 1,
 			})
-			if isBlamed(next, id) {
-				row.Lost = append(row.Lost, laneSpan{X: coordinate(x + width - 4), Width: "5", Text: next.Reason})
+			if lost := (laneSpan{X: coordinate(x + width - 4), Width: "5", Text: next.Reason}); isBlamed(next, id) {
+				row.Lost = append(row.Lost, lost)
+			} else if isAbsent && !absence.Drained {
+				lost.Text = id + " was lost at " + formatDate(absence.Since)
+				row.Lost = append(row.Lost, lost)
 			}
 			if n+1 == len(j.Generations) && rank < len(paces) && j.Ended.IsZero() {
 				row.Pace = paces[rank]

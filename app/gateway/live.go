@@ -2,9 +2,12 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
@@ -14,11 +17,13 @@ import (
 // A page has one stream of events, which replaces the parts of the page that have changed. A
 // browser keeps only six connections to a host, so pages in hidden tabs close theirs.
 
-// listPause is the time between two looks at a list.
+// listPause is the time between two looks at a list, or at the logs of a job.
 const listPause = 2 * time.Second
 
 // sendParts sends the parts of a page that differ from what was sent before.
 func (s *stream) sendParts(parts []part) error {
+	s.sending.Lock()
+	defer s.sending.Unlock()
 	for _, p := range parts {
 		if bytes.Equal(p.event, s.sent[p.name]) {
 			continue
@@ -31,7 +36,14 @@ func (s *stream) sendParts(parts []part) error {
 	return s.flush()
 }
 
-// followJob sends the changes of a job's page until the job ends. Then the page loads itself again.
+// reloadPause is the longest time for which a job's page is followed before it loads itself again.
+// That brings what only the store has: the other curves, and the outputs.
+const reloadPause = 30 * time.Second
+
+// errOutdated ends the stream of a page that has to load itself again.
+var errOutdated = errors.New("the page is outdated")
+
+// followJob sends the changes of a job's page, until the page has to load itself again.
 func (g *Gateway) followJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	j, err := s.Get(r.Context(), r.PathValue("id"))
 	if err != nil {
@@ -39,35 +51,50 @@ func (g *Gateway) followJob(w http.ResponseWriter, r *http.Request, s *session) 
 	}
 	out := newStream(w)
 	defer out.close()
-	shown := describeMarks(j)
-	err = s.WatchEvery(r.Context(), j.Id, watchPause, func(j *rpcpb.JobInfo) error {
+	ctx, cancel := context.WithTimeout(r.Context(), reloadPause)
+	var logs sync.WaitGroup
+	logs.Go(func() { (&logTail{g: g, s: s, job: api.DescribeJob(j)}).follow(ctx, out) })
+	// The job may have changed since the page was drawn.
+	shown := cmp.Or(r.URL.Query().Get("shown"), describeMarks(j))
+	err = s.WatchEvery(ctx, j.Id, watchPause, func(j *rpcpb.JobInfo) error {
 		if api.HasEnded(api.StateName(j.State)) || describeMarks(j) != shown {
-			if err := out.writeEvent("reload", "", nil); err != nil {
-				return err
-			}
-			return out.flush()
+			return errOutdated
 		}
-		canSteer := maySteer(s, j)
-		drawn, err := g.drawings.draw(j, fmt.Sprint(canSteer), func() any {
-			v := newJobView(api.DescribeJob(j), nil, time.Now())
-			v.CanSteer = canSteer
-			return v
-		}, "summary", "lanes", "history")
-		if err != nil {
-			return err
-		}
-		if p := j.Progress; p != nil {
-			point := map[string]any{"step": p.Step, "loss": p.Loss, "users_per_s": p.UsersPerS}
-			if err := out.writeEvent("point", "", point); err != nil {
-				return err
-			}
-		}
-		return out.sendParts(drawn)
+		return g.sendJob(out, s, j)
 	})
+	isOutdated := errors.Is(err, errOutdated) || ctx.Err() != nil
+	cancel()
+	logs.Wait()
+	if isOutdated {
+		if err = out.writeEvent("reload", "", nil); err == nil {
+			err = out.flush()
+		}
+	}
 	return endStream(r.Context(), out, err)
 }
 
-// describeMarks differs when the generations or the scores in a page's pictures have changed.
+// sendJob sends the parts of a job's page that follow from the leader's description.
+func (g *Gateway) sendJob(out *stream, s *session, j *rpcpb.JobInfo) error {
+	canSteer := maySteer(s, j)
+	drawn, err := g.drawings.draw(j, fmt.Sprint(canSteer), func() any {
+		v := newJobView(api.DescribeJob(j), nil, time.Now())
+		v.CanSteer = canSteer
+		return v
+	}, "summary", "lanes", "history")
+	if err != nil {
+		return err
+	}
+	if p := j.Progress; p.GetUsersPerS() > 0 {
+		point := map[string]any{"step": p.Step, "loss": p.Loss, "users_per_s": p.UsersPerS}
+		if err := out.writeEvent("point", "", point); err != nil {
+			return err
+		}
+	}
+	return out.sendParts(drawn)
+}
+
+// describeMarks differs when a page needs more than new parts and points: the job has begun to
+// train and so has curves, or its run, generations, checkpoints or scores have changed.
 func describeMarks(j *rpcpb.JobInfo) string {
 	scores := 0
 	for _, c := range j.Checkpoints {
@@ -82,7 +109,7 @@ func describeMarks(j *rpcpb.JobInfo) string {
 	if n := len(j.Checkpoints); n > 0 {
 		checkpoint = j.Checkpoints[n-1].Step
 	}
-	return fmt.Sprint(generation, checkpoint, scores)
+	return fmt.Sprint(j.Progress.GetUsersPerS() > 0, j.Run, generation, checkpoint, scores)
 }
 
 // followJobs sends the changes of the list of jobs.

@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -88,14 +91,33 @@ func writePage(w http.ResponseWriter, status int, name string, data any) error {
 	return nil
 }
 
-// showProblem shows an error to a person. Without a token, it shows the login form.
+// showProblem shows an error to a person. Without a valid token, it shows the login form.
 func (g *Gateway) showProblem(w http.ResponseWriter, r *http.Request, err error) {
-	p := describeProblem(err)
-	f := frame{Title: p.Title, Problem: p.Detail}
+	p, back := describeProblem(err), r.URL.RequestURI()
+	if r.Method != http.MethodGet {
+		back = r.Referer() // the page with the form
+	}
+	s, err := g.openSession(g.readSecret(r))
+	if err == nil {
+		defer g.sessions.release(s)
+	}
 	if p.Status == http.StatusUnauthorized {
-		g.writeLogin(w, p.Status, r.URL.RequestURI(), "")
+		g.writeLogin(w, p.Status, back, "")
 		return
 	}
+	f := frame{Title: p.Title}
+	if s != nil {
+		// Coordinators refuse an expired token like a call that is not allowed. Any valid token
+		// passes the proof.
+		if p.Status == http.StatusForbidden {
+			if err := g.sessions.proveAgain(r.Context(), s); status.Code(err) == codes.PermissionDenied {
+				g.writeLogin(w, http.StatusUnauthorized, back, "Your token has expired or was revoked.")
+				return
+			}
+		}
+		f = g.newFrame(s, p.Title, "")
+	}
+	f.Problem = p.Detail
 	if r.Method != http.MethodGet {
 		f.Problem = "Nothing was changed. " + p.Detail
 	}
@@ -191,7 +213,7 @@ func (g *Gateway) showJob(w http.ResponseWriter, r *http.Request, s *session) er
 	v.CanSteer, v.SameBits = maySteer(s, got.Job), findSameBits(&v.Job, newest.Jobs)
 	v.Files = g.viewFiles(r.Context(), s, v.Job)
 	if !v.Ended {
-		v.Live = "/jobs/" + url.PathEscape(v.Job.ID) + "/live"
+		v.Live = "/jobs/" + url.PathEscape(v.Job.ID) + "/live?shown=" + url.QueryEscape(describeMarks(got.Job))
 	}
 	return writePage(w, http.StatusOK, "job", v)
 }

@@ -20,6 +20,9 @@ type plot struct {
 	Marks         []mark
 }
 
+// ID returns the id of the picture in its page. A curve's name may have any characters.
+func (p plot) ID() string { return fmt.Sprintf("curve-%x", p.Name) }
+
 // The units of a picture's paths.
 const (
 	plotWidth  = 1000.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
@@ -95,6 +96,7 @@ type selectionView struct {
 	frame
 	Done      bool
 	Jobs      []api.Job
+	Skipped   int // chosen jobs that have ended, and are not cancelled
 	Deletions []api.Deletion
 	Size      string
 }
@@ -129,13 +131,17 @@ func (g *Gateway) showCancellation(w http.ResponseWriter, r *http.Request, s *se
 	if err != nil {
 		return err
 	}
-	jobs, err := s.CancelJobs(r.Context(), b.chosen(), b.DryRun)
+	chosen := b.chosen()
+	chosen.SkipsEnded = true // jobs end while a person ticks boxes
+	jobs, err := s.CancelJobs(r.Context(), chosen, b.DryRun)
 	if err != nil && len(jobs) == 0 {
 		return err
 	}
 	v := selectionView{frame: g.newFrame(s, "Cancel jobs", "jobs"), Done: !b.DryRun, Jobs: api.DescribeJobs(jobs)}
 	if err != nil {
 		v.Problem = "Not all jobs are cancelled. " + describeProblem(err).Detail
+	} else if len(b.Jobs) > 0 {
+		v.Skipped = len(slices.Compact(slices.Sorted(slices.Values(b.Jobs)))) - len(jobs)
 	}
 	return writePage(w, http.StatusOK, "cancel", v)
 }

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 )
@@ -117,13 +120,19 @@ func (s *sessions) prove(ctx context.Context, x *session) error {
 	if proved {
 		return nil
 	}
-	var err error
+	return s.proveAgain(ctx, x)
+}
+
+// proveAgain is prove without regard to an earlier proof.
+func (s *sessions) proveAgain(ctx context.Context, x *session) (err error) {
 	for _, address := range s.coordinators {
 		if _, err = x.ClusterAt(ctx, address); err == nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			x.proved = time.Now()
 			return nil
+		} else if status.Code(err) == codes.PermissionDenied {
+			break // the token has expired or was revoked, and the next coordinator may be down
 		}
 	}
 	return err

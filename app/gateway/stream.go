@@ -15,8 +15,10 @@ const keepAlivePause = 15 * time.Second
 
 // stream is an answer that goes on, with a sign of life after each keepAlivePause without bytes.
 type stream struct {
-	w    http.ResponseWriter
-	sent map[string][]byte // events of a page, by the name of their part
+	w http.ResponseWriter
+
+	sending sync.Mutex        // guards sent
+	sent    map[string][]byte // events of a page, by the name of their part
 
 	mu    sync.Mutex  // guards w and alive
 	alive *time.Timer // nil after close
