@@ -30,6 +30,7 @@ type Usage struct {
 	Siblings  []string // the other modules of the packages in its folder
 	Compiled  []string // the code of editable packages with compiled extensions
 	Read      []string // other files
+	Examined  []string // those of which it has only asked the time or the existence
 	Relative  []string // those that it has named from Directory
 	Written   []string // its outputs
 	Built     []string // those of Written that it has made anew
@@ -71,7 +72,7 @@ type capture struct {
 func Capture(l Loading) (*Copy, []string) {
 	c := beginCapture(&l)
 	c.git.applyRules(slices.Concat(l.Modules, c.listProjectModules(), []string{c.Main}))
-	c.git.findWithheld(slices.Concat(l.Modules, c.git.selectTracked(l.Siblings), c.git.selectTracked(l.Read)))
+	c.git.findWithheld(slices.Concat(l.Modules, c.git.selectTracked(l.Siblings), c.git.selectTracked(slices.Concat(l.Read, l.Examined))))
 
 	c.addProject(roleModule)
 	for _, name := range l.Modules {
@@ -93,6 +94,11 @@ func Capture(l Loading) (*Copy, []string) {
 	}
 	for _, name := range sortByCrowding(l.Read) {
 		c.addRead(name)
+	}
+	for _, name := range l.Examined {
+		if _, isOutput := l.Changed[name]; !isOutput && c.git.isTracked(name) && !c.git.isWithheld(name) && !c.isHidden(name) && isSmall(name) {
+			c.storeFile(name, roleExamined)
+		}
 	}
 	c.addBuilt()
 	return c.finishCapture()

@@ -45,21 +45,23 @@ func TestWhichFilesAreStored(t *testing.T) {
 		{"only a .gitignore", ignore, "net.py", "a.json b.json keys.py"},
 		{"clone", ignore + "git init -q; git add a.json .env .root big.bin", ".root a.json net.py", "b.json keys.py"},
 		{"tracked links", ignore + "git init -q; ln -sf b.json a.json; ln -sf keys.py net.py; git add a.json net.py", "", "a.json b.json keys.py net.py"},
-		{"skip flags", "git init -q; git add .; git update-index --skip-worktree keys.py; git update-index --assume-unchanged a.json", ".root b.json net.py", "a.json keys.py"},
-		{"filters", "printf 'keys.py filter=crypt\\na.json filter=crypt\\nb.json filter=lfs\\n' > .gitattributes; git init -q; git add a.json b.json", "b.json net.py", "a.json keys.py"},
-		{"broken clone", "echo broken > .git", "", "a.json b.json keys.py net.py"},
+		{"skip flags", "git init -q; git add .; git update-index --skip-worktree keys.py; git update-index --assume-unchanged a.json; echo 2 | tee keys.py a.json", ".root b.json net.py", "a.json keys.py"},
+		{"unused skip flags", "git init -q; git add .; git update-index --skip-worktree keys.py a.json", ".root a.json b.json keys.py net.py", ""},
+		{"annex", "echo '* filter=annex' > .gitattributes; git init -q; git add a.json net.py; echo 2 | tee a.json net.py", "a.json keys.py net.py", "b.json"},
+		{"filters", "printf 'keys.py filter=crypt\\na.json filter=crypt\\nb.json filter=lfs\\n' > .gitattributes; git init -q; git config filter.crypt.clean 'tr 1 x'; git add a.json b.json", "b.json net.py", "a.json keys.py"},
+		{"broken clone", "echo broken > .git; echo keys.py filter=crypt > .gitattributes", "net.py", "a.json b.json keys.py"},
 	} {
 		got, warnings := Capture(describeLoading(t, files+c.script, "net.py", "keys.py", "a.json", "b.json", ".env", "big.bin"))
 		stored := strings.Join(got.Files().listNames(), " ")
 		compared := strings.Join(got.shortenNames(slices.Sorted(maps.Keys(got.Compared))), " ")
-		if stored != strings.TrimSpace(c.stored+" train.py") || compared != c.compared || (len(warnings) > 0) != slices.Contains([]string{"broken clone", "skip flags", "filters"}, c.name) {
+		if stored != strings.TrimSpace(c.stored+" train.py") || compared != c.compared || (len(warnings) > 0) != slices.Contains([]string{"skip flags", "filters"}, c.name) {
 			t.Errorf("%s: stored %q, compared %q, warnings %q", c.name, stored, compared, warnings)
 		}
 	}
 }
 
 func TestSkipFlagsOfAnotherCloneCount(t *testing.T) {
-	const library = "mkdir lib; cd lib; touch net.py keys.py; git init -q; git add .; git update-index --skip-worktree keys.py"
+	const library = "mkdir lib; cd lib; touch net.py keys.py; git init -q; git add .; git update-index --skip-worktree keys.py; echo 1 > keys.py"
 	for _, own := range []string{"", "git init -q;"} {
 		l := describeLoading(t, own+library, "lib/net.py", "lib/keys.py")
 		got, warnings := Capture(l)
@@ -178,11 +180,11 @@ func TestRefusedCloneStoresItsModules(t *testing.T) {
 }
 
 func TestUnopenedJobStoresTrackedPythonFiles(t *testing.T) {
-	l := describeLoading(t, `git init -q; mkdir -p lab/models; echo 1 | tee outside.py lab/.env lab/.keys.py lab/a.json lab/models/net.py
+	l := describeLoading(t, `git init -q; mkdir -p lab/models lab/pack/data; echo 1 | tee lab/pack/__init__.py lab/pack/data/b.json outside.py lab/.env lab/.keys.py lab/a.json lab/models/net.py
 		ln -s untracked.py lab/link.py; git add .; echo 1 > lab/untracked.py`)
 	l.Program.File = l.Directory + "/lab/train.py"
 	c, warnings := CaptureTracked(l.Program, time.Time{})
-	if stored := strings.Join(c.Files().listNames(), " "); stored != "models/net.py train.py" || warnings != nil {
+	if stored := strings.Join(c.Files().listNames(), " "); stored != "models/net.py pack/__init__.py pack/data/b.json train.py" || warnings != nil {
 		t.Errorf("stored %q, warnings %q", stored, warnings)
 	}
 	l.Read = []string{l.Directory + "/lab/a.json"}
@@ -211,6 +213,17 @@ func TestOnlyTheJobsFilesMakeItDirty(t *testing.T) {
 		if _, err := os.Stat(l.Directory + "/read"); err == nil {
 			t.Errorf("%s: git has read a file that the job does not use", edit)
 		}
+	}
+}
+
+func TestTrackedFileIsAnOutputOnlyOfAChild(t *testing.T) {
+	l := describeLoading(t, "git init -q; echo 1 | tee same.json made.json edited.json; git add .; echo 2 | tee made.json edited.json cache.json",
+		"same.json", "made.json", "edited.json", "cache.json")
+	l.Changed = map[string]bool{l.Read[0]: true, l.Read[1]: true, l.Read[2]: false, l.Read[3]: false}
+	c, _ := Capture(l)
+	stored, built := strings.Join(c.Files().listNames(), " "), strings.Join(c.shortenNames(slices.Sorted(maps.Keys(c.Built))), " ")
+	if stored != "edited.json same.json train.py" || built != "cache.json made.json" || len(c.Compared) > 0 {
+		t.Errorf("stored %q, built %q, compared %q", stored, built, c.Compared)
 	}
 }
 

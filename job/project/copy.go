@@ -32,7 +32,8 @@ const (
 	roleModule   Role = "module"
 	roleIncluded Role = "included"
 	roleRead     Role = "read"
-	roleMarker   Role = "marker" // stands in for a hidden file that is missing, and is empty
+	roleExamined Role = "examined" // the loading has not read it, as if it had a cache of it
+	roleMarker   Role = "marker"   // stands in for a hidden file that is missing, and is empty
 )
 
 // Index says where the files of a Copy came from. Its paths are absolute ones of the submitter's

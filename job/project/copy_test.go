@@ -5,38 +5,34 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-func TestUnpackedTimeTellsCopiesApart(t *testing.T) {
-	unpack := func(content string) time.Time {
+// A cache of one content must look outdated to a job with another, and only to such a job.
+func TestUnpackedTimeFollowsTheContent(t *testing.T) {
+	cache, longAgo := t.TempDir(), time.Unix(1e9, 0)
+	t.Setenv("XDG_CACHE_HOME", cache)
+	looksNew := func(folder, content string) bool {
 		t.Helper()
-		c := &Copy{Index: Index{Root: "/shop"}, files: map[string]file{
-			"/shop/train.py":  newFile([]byte("pass"), 0),
-			"/shop/scale.txt": newFile([]byte(content), 0),
-		}}
+		c := &Copy{Index: Index{Root: folder, Main: folder + "/train.py"}, files: map[string]file{folder + "/scale.txt": newFile([]byte(content), 0)}}
 		tree, _, err := c.Unpack(t.TempDir())
-		if err != nil {
-			t.Fatal(err)
+		noError(t, err)
+		info, err := os.Stat(tree + folder + "/scale.txt")
+		noError(t, err)
+		links, err := filepath.Glob(cache + "/ringleader/file-times/*")
+		noError(t, err)
+		for _, link := range links { // time passes
+			noError(t, unix.Lutimes(link, []unix.Timeval{{Sec: longAgo.Unix()}, {Sec: longAgo.Unix()}}))
 		}
-		var last time.Time
-		for name := range c.files {
-			info, err := os.Stat(filepath.Join(tree, name))
-			if err != nil {
-				t.Fatal(err)
-			}
-			at := info.ModTime().UTC()
-			if at.Year() != 1980 || !last.IsZero() && !at.Equal(last) {
-				t.Errorf("%s has the time %v, expected one time in 1980 for all files", name, at)
-			}
-			last = at
+		return info.ModTime().After(longAgo)
+	}
+	for i, c := range []struct {
+		folder, content string
+		isNew           bool
+	}{{"/ada", "1.5", true}, {"/ada", "1.5", false}, {"/bob", "2.5", true}, {"/ada", "1.5", true}, {"/bob", "1.5", false}} {
+		if got := looksNew(c.folder, c.content); got != c.isNew {
+			t.Errorf("job %d, %+v: the file looks new: %v", i, c, got)
 		}
-		return last
-	}
-	first := unpack("1.5")
-	if again := unpack("1.5"); !again.Equal(first) {
-		t.Errorf("the same copy has the times %v and %v", first, again)
-	}
-	if unpack("2.5").Equal(first) {
-		t.Errorf("another copy with files of the same sizes also has the time %v", first)
 	}
 }

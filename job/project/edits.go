@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -143,11 +144,16 @@ func (c *Copy) findCounterpart(name string, other *Index, hash func(string) stri
 }
 
 // ListEdited names the files that differ in a later copy. A file that only one of them has counts
-// if the program has read it there. A new or removed module shows in the code that imports it.
+// if the program has read it there, unless a cache has taken the place of an unchanged file. A new
+// or removed module shows in the code that imports it.
 func (c *Copy) ListEdited(later *Copy) []string {
 	edited := slices.DeleteFunc(c.listRecorded(), func(name string) bool {
-		sum := c.findCounterpart(name, &later.Index, later.hashRecorded)
-		return sum == c.hashRecorded(name) || sum == "" && path.Ext(name) == ".py"
+		sum := c.findCounterpart(name, &later.Index, func(name string) string { return cmp.Or(later.hashRecorded(name), later.Built[name]) })
+		if sum == "" && (c.HasOutputs || c.Directory == "") {
+			sum = hashFile(name)
+		}
+		isRead := c.Roles[name] != roleExamined || later.Roles[name] == roleRead
+		return sum == c.hashRecorded(name) || sum == "" && path.Ext(name) == ".py" || !isRead
 	})
 	if c.Directory == "" { // see CaptureTracked: c does not know which files the program reads
 		return c.shortenNames(edited)
@@ -161,7 +167,7 @@ func (c *Copy) ListEdited(later *Copy) []string {
 // ListEditedOnDisk names the files that are different or missing for the program at a path.
 func (c *Copy) ListEditedOnDisk(main string) []string {
 	return c.shortenNames(slices.DeleteFunc(c.listRecorded(), func(name string) bool {
-		return c.findCounterpart(name, &Index{Main: main}, hashFile) == c.hashRecorded(name)
+		return c.Roles[name] == roleExamined || c.findCounterpart(name, &Index{Main: main}, hashFile) == c.hashRecorded(name)
 	}))
 }
 

@@ -37,7 +37,7 @@ func (c *Copy) findTime(name string) time.Time {
 // must if it uses a file that it writes, or if an edit on this disk may make each rebuild a cache.
 func (c *Copy) LoadsInTurns() bool {
 	for name, role := range c.Roles {
-		if role != roleRead && role != roleIncluded {
+		if role == roleMain || role == roleModule || role == roleMarker {
 			continue
 		}
 		if sum := hashFile(name); sum != "" && sum != c.hashRecorded(name) {

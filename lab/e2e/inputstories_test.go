@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
@@ -47,11 +48,12 @@ type story struct {
 	Files  []*storyFile
 	Logs   bool
 
-	folder, twins   string
-	machines        []string // the working directories of workers
-	variables       []string // of her shell
-	client, cluster *daemons // nil before the first submission
-	jobs, edits     int
+	folder, twins string
+	machines      []string // the working directories of workers
+	variables     []string // of her shell
+	cluster       *daemons // nil before the first submission
+	client        *member
+	jobs, edits   int
 }
 
 // TestInputStories checks the two rules of docs/guides/trainer/files.md. A job trains what plain
@@ -248,7 +250,9 @@ func (s *story) runLocally() {
 // submitJobs submits a job or a sweep, which a worker trains after some edits.
 func (s *story) submitJobs() {
 	if s.cluster == nil {
-		s.client, s.cluster = startForPrograms(s.T, "--raft-heartbeat=200ms")
+		var d *daemons
+		d, s.cluster = startForPrograms(s.T, "--raft-heartbeat=200ms")
+		s.client = d.newMember("ada", "", "--role=admin")
 	}
 	s.jobs++
 	key, machine := fmt.Sprint("day", s.jobs), pickOne(s, append(s.machines, s.folder)...)
@@ -261,7 +265,7 @@ func (s *story) submitJobs() {
 	if !isOutOfSight && s.hasChance(5) {
 		submit, directory = append(submit, "--set=what.program.directory=."), s.folder
 	}
-	s.Logf("%q, for a worker in %s; her folder is out of sight: %v", submit[4:], machine, isOutOfSight)
+	s.Logf("she submits a job with %q, for a worker in %s; her folder is out of sight: %v", submit[10:], machine, isOutOfSight)
 	v := s.judgeFolder()
 	s.mustRunIn(s.folder, submit...)
 	s.editFiles()
@@ -280,7 +284,7 @@ func (s *story) submitJobs() {
 			s.judgeRefusal(refusal, v, directory)
 			_, _ = s.runIn("/", append([]string{program, "job", "cancel", key}, s.client.flags...)...) // it may have failed
 		} else {
-			s.judgeWeights(s.client.showJob(key).Store(), v, float32(shift))
+			s.judgeWeights(s.getJob(key).Store(), v, float32(shift))
 		}
 	}
 	noError(s.T, worker.cmd.Process.Kill())
@@ -320,11 +324,17 @@ func (s *story) killInStep(machine string, variables []string, key string) {
 // nil, returns true.
 func (s *story) awaitEnd(key string, isDone func() bool) (refusal string) {
 	noError(s.T, local.Poll(s.Context(), limit, "the job has ended", func(context.Context) (bool, error) {
-		j := s.client.showJob(key)
+		j := s.getJob(key)
 		if j.State == "failed" || strings.Contains(j.Reason, "no worker can train") {
 			refusal = j.Reason
 		}
 		return refusal != "" || j.State == "succeeded" || isDone != nil && isDone(), nil
 	}))
 	return refusal
+}
+
+func (s *story) getJob(key string) api.Job {
+	j, err := s.client.Get(s.Context(), key)
+	noError(s.T, err)
+	return api.DescribeJob(j)
 }

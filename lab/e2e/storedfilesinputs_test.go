@@ -183,20 +183,26 @@ def evaluate(params, config):
 
 	t.Chdir(machine)
 	willing.startWorker("w", "cpu")
-	ask("job", "watch", "study")
-	s.expectTexts(ask("job", "show", "study"), "place 7", "penalty 2", "paths.txt", "untracked.txt", "what.program.include",
-		"variable RATE", "variable TOP_K", "what.program.env", "(dirty)")
-	ask("job", "download", "study", "--dir", machine+"/files")
+	s.expectRefusal(append([]string{"job", "watch", "study"}, ada.flags...), "objection file:../untracked.txt", "objection variable:RATE", "what.program.env")
+	const waive = "--set=what.program.waive=[file:../untracked.txt, variable:RATE"
+	t.Chdir(s.root)
+	s.write("scripts/helper.py", studyTree["scripts/helper.py"])
+	s.write("configs/penalty.json", "2")
+	s.expectRefusal(append([]string{"job", "submit", s.job, "--key=late", "--wait", waive + "]"}, ada.flags...), "variable:TOP_K")
+	ask("job", "delete", "study", "late")
+	ask("job", "submit", s.job, "--key=own", "--wait", waive+", variable:TOP_K, file:../paths.txt]")
+	s.expectTexts(ask("job", "show", "own"), "place 7", "penalty 2", "paths.txt", "variable:RATE", "variable:TOP_K", "(dirty)")
+	ask("job", "download", "own", "--dir", machine+"/files")
 	s.expectTexts(readFile(t, machine+"/files/scripts/helper.py"), "SHIFT = 2")
 
-	store := d.showJob("study").Store()
-	relayed, err := ada.OpenStore(t.Context(), "study")
+	store := d.showJob("own").Store()
+	relayed, err := ada.OpenStore(t.Context(), "own")
 	noError(t, err)
 	_, err = relayed.Stat(t.Context(), "project/"+filepath.Base(mustGlob(t, store+"/project/*")[0]))
 	noError(t, err)
-	fork := strings.Fields(ask("job", "submit", "--resume=study", "--allow-programs", "--fork", "--set=what.steps=13", "--wait"))[0]
+	fork := strings.Fields(ask("job", "submit", "--resume=own", "--allow-programs", "--fork", "--set=what.steps=13", "--wait"))[0]
 	s.expectTexts(ask("job", "show", fork), "penalty 2")
-	ask("job", "delete", "study", fork)
+	ask("job", "delete", "own", fork)
 	if left, _ := filepath.Glob(filepath.Dir(store) + "/projects/*/*"); len(left) > 0 {
 		t.Errorf("the deleted jobs have left %q", left)
 	}

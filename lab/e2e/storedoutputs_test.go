@@ -1,12 +1,14 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -109,7 +111,7 @@ func TestJobThatAWorkerOpensKeepsItsModules(t *testing.T) {
 	s.expectNoText(readTree(t, os.DirFS(filepath.Dir(store))), "hunter2")
 }
 
-func TestWorkersFindRelativePaths(t *testing.T) {
+func TestJobNamesTheFolderOfItsRelativePaths(t *testing.T) {
 	slowtest.Mark(t)
 	s := newStudy(t)
 	s.write("scripts/train.py", studyProgram+`
@@ -132,21 +134,21 @@ def dataset(config):
 	willing.startWorker("w", "cpu", s.environment...)
 
 	t.Chdir(desk)
-	ask("job", "submit", s.job, "--key=bare", "--no-store-files", "--wait")
-	s.expectTexts(ask("job", "show", "bare"), "working directory "+desk, `"data/row.txt"`)
+	s.expectRefusal(append([]string{"job", "submit", s.job, "--wait"}, d.flags...), "data/row.txt", "what.program.directory")
+	ask("job", "submit", s.job, "--key=bare", "--no-store-files", "--wait", "--set=what.program.directory="+desk)
 	half := t.TempDir()
-	s.expectNoText(s.runIn(half, "--stop-at=4"), "working directory")
+	s.runIn(half, "--stop-at=4")
 
 	t.Chdir(elsewhere)
-	s.expectTexts(s.run("checkpoint", "export", half, "--allow-programs", "--dir=model"), "working directory "+desk)
+	s.run("checkpoint", "export", half, "--allow-programs", "--dir=model", "--set=what.program.directory="+desk)
 	readFile(t, elsewhere+"/model/model.txt")
 	rest := t.TempDir()
-	s.expectTexts(s.resumeIn(rest, "--resume", half), "working directory "+desk)
+	s.resumeIn(rest, "--resume", half, "--set=what.program.directory="+desk)
+	s.runIn(half, "--stop-at=6", "--set=what.program.directory="+desk)
 
 	noError(t, os.RemoveAll(desk+"/data"))
 	t.Chdir(clone)
-	ask("job", "submit", "--resume", half, "--allow-programs", "--key=handed", "--wait")
-	s.expectTexts(ask("job", "show", "handed"), "working directory "+clone)
+	ask("job", "submit", "--resume", half, "--allow-programs", "--key=handed", "--wait", "--set=what.program.directory=.")
 	for _, run := range []string{rest, d.showJob("handed").Store()} {
 		if got, expected := digestOf(t, run), digestOf(t, d.showJob("bare").Store()); got != expected {
 			t.Errorf("%s has the digest %s, expected %s", run, got, expected)
@@ -154,7 +156,7 @@ def dataset(config):
 	}
 }
 
-func TestWorkerFindsTheFolderOfAnotherWorkersOpening(t *testing.T) {
+func TestWaitingJobGetsADirectory(t *testing.T) {
 	slowtest.Mark(t)
 	s := newStudy(t)
 	s.write("scripts/train.py", studyProgram+`open("rows.bin").close()`)
@@ -167,6 +169,10 @@ func TestWorkerFindsTheFolderOfAnotherWorkersOpening(t *testing.T) {
 	ask("job", "submit", s.job, "--key=study", "--open-on-worker", "--set=how.workers.min=2")
 	t.Chdir(t.TempDir())
 	willing.startWorker("other", "cpu", s.environment...)
+	noError(t, local.Poll(t.Context(), limit, "the other worker is left out", func(context.Context) (bool, error) {
+		return strings.Contains(ask("job", "show", "study"), "what.program.directory"), nil
+	}))
+	s.expectRefusal(append([]string{"job", "set", "study", "what.program.directory=data"}, d.flags...), "want an absolute path")
+	ask("job", "set", "study", "what.program.directory="+desk)
 	ask("job", "watch", "study", "--timeout=2m")
-	s.expectTexts(ask("job", "show", "study"), "working directory "+desk)
 }

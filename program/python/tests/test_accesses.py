@@ -61,15 +61,20 @@ def test_a_file_is_an_output_if_it_changes_before_its_first_read(tmp_path: Path)
     assert watcher.list_outputs() == {str(tmp_path / "cache.json")}
 
 
-def test_a_new_mode_or_link_makes_no_output(
+def await_next_tick() -> None:
+    """Gives the next change of a file a later time than all earlier ones."""
+    now = time.time_ns()
+    while time.clock_gettime_ns(accesses.FILE_CLOCK) <= now:
+        pass
+
+
+def test_a_change_is_a_childs_only_while_one_is_alive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    names = "private.json", "linked.json", "rewritten.json", "copied.json"
+    names = "private.json", "linked.json", "edited.json", "copied.json"
     for name in (*names, "template.json"):
         (tmp_path / name).write_text("old")
-    newest = (tmp_path / "template.json").stat().st_ctime_ns
-    while time.clock_gettime_ns(accesses.FILE_CLOCK) <= newest:
-        pass  # until the next tick of the files' clock
+    await_next_tick()
     watcher = Accesses()
     monkeypatch.setattr(paths, "accesses", watcher)
     monkeypatch.setattr(paths, "seen_paths", {})
@@ -77,10 +82,12 @@ def test_a_new_mode_or_link_makes_no_output(
     watcher.begin_loading(stores_files=True)
     with paths.watch_paths():
         subprocess.run(["cp", "-p", "template.json", "copied.json"], check=True)
+        Path("template.json").read_text()
+        await_next_tick()
         os.link("linked.json", "link.json")
-        for name in "private.json", "rewritten.json", "copied.json":
-            os.chmod(name, 0o600)
-        subprocess.run(["cp", "template.json", "rewritten.json"], check=True)
+        os.chmod("private.json", 0o600)
+        os.utime("edited.json")
         for name in names:
             Path(name).read_text()
-    assert {Path(path).name for path in watcher.generated} == {"rewritten.json", "copied.json"}
+    changed = {Path(path).name: by_child for path, by_child in watcher.changed.items()}
+    assert changed == {"copied.json": True, "edited.json": False}

@@ -51,6 +51,7 @@ class Usage(TypedDict):
     siblings: list[str]
     compiled: list[str]
     read: list[str]
+    examined: list[str]
     relative: list[str]
     written: list[str]
     built: list[str]

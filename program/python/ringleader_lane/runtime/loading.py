@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 
 from ..core.seeds import seed_imports
+from ..usercode.accesses import accesses
 from ..usercode.caches import backdate_outputs, warn_of_outputs
 from ..usercode.comparing import raise_objections
 from ..usercode.paths import watch_paths
@@ -41,5 +42,6 @@ def watch_inputs() -> Iterator[None]:
             raise
         finally:  # a loading that fails may have written files too
             with stored.patches.suspend_patches():
+                accesses.find_unread_changes()
                 backdate_outputs()
                 warn_of_outputs()

@@ -121,9 +121,12 @@ class Opener:
         # serve notices the end of the worker, but not before the program is open.
         end_with_parent(self.worker)
         wait = None
+        # A head start gets its copy later, but a library keeps the open that it imports. And a
+        # submitter must see the files of which the program only asks the time.
+        is_watched = request.get("gated") or request.get("stores_files")
+        if is_watched and may_store_data(self.file, request["project"]):
+            serve_reads()
         if request.get("gated"):  # until its turn, this process only saves time
-            if may_store_data(self.file, request["project"]):
-                serve_reads()  # the copy comes later, but a library keeps the open that it imports
             wait = functools.partial(await_turn, self, prefer_in_shortage())
         self.program = Program(request, files, wait)
         program, is_script = self.program, self.program.functions.is_script

@@ -8,6 +8,7 @@ import os
 import resource
 import stat
 import time
+from collections.abc import Callable
 
 MAX_SIZE = 1 << 20  # bytes; a larger file is data
 MAX_PATHS = 100_000  # beyond these, a path is recorded only if few others are of its kind
@@ -85,14 +86,18 @@ class Accesses:
         self.read: set[str] = set()
         self.written: set[str] = set()
         self.listed: set[str] = set()
-        self.relative: set[str] = set()  # those of read that were named from that directory
+        self.relative: set[str] = set()  # the files that were named from that directory
         # Those of written that it has made anew, without reading them first: caches, for example.
         self.built: set[str] = set()
         self.private: list[str] = []  # the folders that tempfile has made, with a final slash
         # Those of read that have changed during the loading, before their first read, and whether
         # a child process was alive then. Native code and children write without an audit event.
         self.changed: dict[str, bool] = {}
-        self.examined: set[str] = set()  # by stat; only storedreads.py sees that
+        # The paths that the loading has passed to stat, which only storedreads.py sees. It may
+        # compare the times of a cache and its source, and then read only one or none of them.
+        self.examined: set[str] = set()
+        self.examined_by_user: set[str] = set()  # the first few of each kind
+        self.examined_kinds = collections.Counter[tuple[str, int]]()
         self.children = Children()
         self.count = 0  # of the paths that add_path has added
         self.kinds = collections.Counter[tuple[str, int]]()
@@ -137,12 +142,34 @@ class Accesses:
             return
         if self.is_relative(name):
             self.relative.add(path)
+        self.record_change(path, status)
+        if self.room and self.kinds[classify_path(path)] <= FEW:
+            self.remember_content(path)
+
+    def record_change(self, path: str, status: os.stat_result) -> None:
         if not path.endswith(".py") and status.st_ctime_ns >= self.began:
             is_childs = self.children.may_have_changed(status)
             if is_childs or self.began <= status.st_mtime_ns <= time.time_ns():
                 self.changed[path] = is_childs
-        if self.room and self.kinds[classify_path(path)] <= FEW:
-            self.remember_content(path)
+
+    def record_status(self, name: str, is_users_call: Callable[[], bool]) -> None:
+        path = make_absolute(name)
+        if len(self.examined) < MAX_PATHS:
+            self.examined.add(path)
+        kind = classify_path(path)
+        is_wanted = path not in self.examined_by_user and self.examined_kinds[kind] < FEW
+        if is_wanted and is_users_call():
+            self.examined_kinds[kind] += 1
+            self.examined_by_user.add(path)
+            if self.is_relative(name):
+                self.relative.add(path)
+
+    def find_unread_changes(self) -> None:
+        """Ends a part of the loading. Native code may have made a cache that it has looked for."""
+        for path in self.examined - self.read - self.written:
+            with contextlib.suppress(OSError, ValueError):
+                if stat.S_ISREG((status := os.stat(path)).st_mode):
+                    self.record_change(path, status)
 
     def remember_content(self, path: str) -> None:
         """Gives no file more than a part of the remaining room, so that small ones always fit."""

@@ -15,13 +15,12 @@ SECOND = 10**9
 def backdate_outputs() -> None:
     """Dates what a loading has written before the edits that it has not seen.
 
-    A program that compares times then rebuilds its cache from those edits. Native code writes
-    without an audit event, but a program must have looked at a cache to find it outdated.
+    A program that compares times then rebuilds its cache from those edits.
     """
     if not stored.edit_times:
         return
     before_edits = min(stored.edit_times.values()) - SECOND
-    for path in accesses.written | accesses.examined:
+    for path in accesses.list_outputs():
         with contextlib.suppress(OSError):
             status = os.stat(path)
             is_new = os.path.isfile(path) and status.st_mtime_ns >= accesses.began

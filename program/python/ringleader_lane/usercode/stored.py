@@ -238,11 +238,13 @@ class StoredFiles:
         if not self.needs_copy(live):
             return None
         copy = self.name_copy(self.recorded[live])
-        if live not in self.edit_times:
+        # A cache may lie beside the submitter's file, although this worker looks elsewhere.
+        for place in {live, self.name_live(self.recorded[live])} - self.edit_times.keys():
             with contextlib.suppress(OSError):  # see findTime in job/project for a missing file
-                self.edit_times[live] = os.stat(live).st_mtime_ns
-                now = time.time_ns()  # a cache may have been built from the edit
-                os.utime(copy, ns=(now, now))
+                if place in self.recorded and self.differs(place):
+                    self.edit_times[place] = os.stat(place).st_mtime_ns
+                    now = time.time_ns()  # a cache may have been built from the edit
+                    os.utime(copy, ns=(now, now))
         return copy
 
     def hash_package(self, name: str) -> str:

@@ -14,9 +14,10 @@ from importlib.machinery import SourceFileLoader
 from types import ModuleType
 
 from ..core.patching import AfterImport, Patches, identify, rebind_functions, replace_attributes
-from .accesses import MAX_PATHS, WRITING, accesses, make_absolute
+from .accesses import WRITING, accesses, make_absolute
 from .aliases import patch_aliases
 from .diversion import IMITATIONS, PATCHES, Arguments, Entries, Function, Path, imitate
+from .ownership import is_called_by_user, is_installed
 from .stored import CODE_ROLES, stored
 
 
@@ -44,8 +45,9 @@ def is_removed_folder(live: str) -> bool:
 
 def for_status(path: Path, call: Arguments) -> Path:
     live = find_live(path, call)
-    if stored.is_loading and len(accesses.examined) < MAX_PATHS:
-        accesses.examined.add(live)
+    if live and stored.is_loading and not is_installed(live):
+        with contextlib.suppress(OSError):  # the working directory has been removed
+            accesses.record_status(os.fsdecode(path), is_called_by_user)
     folder = os.path.dirname(live)
     if folder in stored.folders and not stored.is_in_project(folder) and not os.path.isdir(folder):
         return path  # the program may test one file to learn whether the folder is there

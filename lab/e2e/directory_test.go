@@ -52,9 +52,9 @@ func makeOpenFolder(t *testing.T) string {
 	return folder
 }
 
-// TestReadOnlySubmitter: the program may read the submitter's folder but not write it. It trains
-// with the submitter's file, a relative write fails with advice, and that advice works.
-func TestReadOnlySubmitter(t *testing.T) {
+// TestWorkerWithOtherFiles: a worker is left out if it fetches another file than the submitter had,
+// or cannot enter the job's directory. The advice of each error works.
+func TestWorkerWithOtherFiles(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	who, err := user.Current()
@@ -79,11 +79,17 @@ func TestReadOnlySubmitter(t *testing.T) {
 	for i, c := range []struct {
 		scale, flags, refusal string
 		logs                  bool
+		mode                  os.FileMode // of the submitter's folder
 	}{
-		{scale: "7"},
-		{scale: "5", logs: true, refusal: "or job submit --open-on-worker"},
-		{scale: "5", logs: true, flags: "--open-on-worker"},
+		{scale: "7", mode: 0o555, refusal: "objection file:scale.txt"},
+		{scale: "7", mode: 0o555, flags: "--set=what.program.directory=."},
+		{scale: "7", mode: 0o555, flags: "--set=what.program.directory=absent", refusal: "what.program.directory " + submitters + "/absent"},
+		{scale: "7", mode: 0o700, flags: "--set=what.program.directory=.", refusal: "may not enter"},
+		{scale: "5", mode: 0o555, logs: true},
 	} {
+		if c.mode == 0o700 && name != "nobody" {
+			continue
+		}
 		noError(t, os.Chmod(submitters, 0o755))
 		noError(t, os.WriteFile(submitters+"/scale.txt", []byte(c.scale), 0o644))
 		spec := fmt.Sprintf("what: {program: {file: train.py, config: {logs: %v}}, shards: 2, examples_per_shard: 2, steps: 8}\n"+
@@ -94,7 +100,7 @@ func TestReadOnlySubmitter(t *testing.T) {
 			t.Fatalf("%+v, locally: %v\n%s", c, err, out)
 		}
 		noError(t, os.RemoveAll(submitters+"/train.log"))
-		noError(t, os.Chmod(submitters, 0o555))
+		noError(t, os.Chmod(submitters, c.mode))
 
 		key := fmt.Sprint("job", i)
 		out, err := runThere(slices.Concat([]string{"job", "submit", "job.yaml", "--wait", "--key", key}, strings.Fields(c.flags), d.flags)...)
@@ -117,30 +123,8 @@ func TestReadOnlySubmitter(t *testing.T) {
 	}
 }
 
-// TestResumeBesideAReadOnlyFolder: the workers' head starts move to the run's first folder, before
-// the command has found that the program cannot load there. A library remembers that folder.
-func TestResumeBesideAReadOnlyFolder(t *testing.T) {
-	slowtest.Mark(t)
-	t.Parallel()
-	// Permissions do not stop root, so the program raises the error itself.
-	const logsWhileLoading = "import os, library\nif os.path.exists(library.ROOT + '/closed'): raise OSError(13, os.strerror(13), 'load.log')\n"
-	file := writeProgram(t, logsWhileLoading+fetching, "steps: 8", "")
-	packages := filepath.Join(t.TempDir(), "site-packages")
-	noError(t, os.Mkdir(packages, 0o755))
-	noError(t, os.WriteFile(packages+"/library.py", []byte("import os\nROOT = os.getcwd()\n"), 0o644))
-	first, second, runs := t.TempDir(), t.TempDir(), t.TempDir()
-	noError(t, os.WriteFile(first+"/scale.txt", []byte("5"), 0o644))
-	runLocalIn(t, first, runs+"/whole", packages, file, withoutLogs)
-	runLocalIn(t, first, runs+"/stopped", packages, file, withoutLogs, "--stop-at=2")
-	noError(t, os.WriteFile(first+"/closed", nil, 0o644))
-	runLocalIn(t, second, runs+"/resumed", packages, "--resume", runs+"/stopped", "--allow-programs")
-	if got, want := digestOf(t, runs+"/resumed"), digestOf(t, runs+"/whole"); got != want {
-		t.Errorf("state digest %s; want %s", got, want)
-	}
-}
-
 // TestLibraryChangesTheFolder: an installed library reads a file and then enters a subfolder, which
-// a head start does before the job's folders are known. The program must stay in that subfolder.
+// a head start does before it has the job's files. The program must stay in that subfolder.
 func TestLibraryChangesTheFolder(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -159,7 +143,7 @@ func TestLibraryChangesTheFolder(t *testing.T) {
 	}
 	runLocalIn(t, first, runs+"/whole", packages, file, withoutLogs)
 	runLocalIn(t, first, runs+"/stopped", packages, file, withoutLogs, "--stop-at=2")
-	runLocalIn(t, second, runs+"/resumed", packages, "--resume", runs+"/stopped", "--allow-programs")
+	runLocalIn(t, second, runs+"/resumed", packages, "--resume", runs+"/stopped", "--allow-programs", "--set=what.program.directory="+first)
 	if got, want := digestOf(t, runs+"/resumed"), digestOf(t, runs+"/whole"); got != want {
 		t.Errorf("state digest %s; want %s", got, want)
 	}
@@ -176,5 +160,31 @@ func runLocalIn(t *testing.T, folder, run, packages string, args ...string) {
 	cmd.Env = append(cmd.Environ(), "PYTHONPATH="+packages)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", filepath.Base(run), err, out)
+	}
+}
+
+// TestLoadingSparesAMappedFile: a second job of the program empties the file that the first one
+// maps, in the middle of the first one's training.
+func TestLoadingSparesAMappedFile(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file := writeProgram(t, `import os, subprocess
+import numpy as np
+def dataset(config):
+    global TABLE
+    TABLE = np.memmap(os.path.dirname(__file__) + "/features.dat", np.float32, "w+", shape=24)
+    TABLE[:] = config["value"]
+    return np.arange(24)
+def init(config): return {"w": np.zeros(1, np.float32)}
+def gradient(params, batch, step, config):
+    if step == 4 and config["other"]:
+        subprocess.run(config["other"], shell=True, check=True, stdout=subprocess.DEVNULL)
+    return 0.0, {"w": -TABLE[batch].sum(keepdims=True)}
+def evaluate(params, config): return {"highest": float(TABLE.max())}
+`, "steps: 8", "")
+	other := fmt.Sprintf(`%s local %s --workers=1 --lanes=1 --dir %s --set="what.program.config={value: 9, other: null}"`, program, file, t.TempDir())
+	shown := mustRun(t, "local", file, "--workers=1", "--lanes=1", "--dir", t.TempDir(), "--set=what.shards=1", "--set=what.program.config={value: 1, other: '"+other+"'}")
+	if !strings.Contains(shown, "highest 1") {
+		t.Errorf("the first job has read the second one's features:\n%s", shown)
 	}
 }
