@@ -78,6 +78,10 @@ func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
 		return err
 	}
 	o.Sharing = Sharing{}
+	if o.End != nil {
+		o.End = new(*o.End)
+		o.End.Passed = !o.End.Failed
+	}
 	if i := slices.IndexFunc(writers, func(w Origin) bool { return w.IsSameRun(&o) }); i >= 0 {
 		old := writers[i]
 		o.Files = cmp.Or(old.Files, o.Files)
@@ -86,6 +90,8 @@ func WriteOrigin(ctx context.Context, store Store, dir string, o Origin) error {
 			end.Loss = cmp.Or(end.Loss, old.End.Loss)
 			end.Complete = end.Complete || old.End.Complete
 			end.Failed = end.Failed && old.End.Failed
+			// A job that finds its run complete may not have evaluated it.
+			end.Passed = old.End.Passed || old.End.Failed && !end.Failed
 			o.End = &end
 		}
 		o.AgreedAt = cmp.Or(old.AgreedAt, o.AgreedAt)

@@ -53,7 +53,7 @@ type gang struct {
 	inputs       runmodel.Inputs
 	opener       open.Opener
 	spec         job.Spec
-	store        memoryStore
+	store        listingStore
 	cluster      *toyCluster
 	recordResult func(final string) // may be nil
 
@@ -217,7 +217,7 @@ func (g *gang) write(st *checkpoints.State) (dir string) {
 		must(g.t, checkpoints.WriteOrigin(ctx, g.store, dir, origin))
 	}
 	if _, _, err := checkpoints.ReadManifest(ctx, g.store, dir); err != nil {
-		_, err = checkpoints.Write(ctx, g.store, "", st, g.job().Spec, checkpoints.Manifest{})
+		_, err = checkpoints.Write(ctx, g.store, "", st, g.job().Spec, checkpoints.Manifest{Volatile: checkpoints.Volatile{Time: time.Now()}})
 		must(g.t, err)
 	}
 	return dir

@@ -27,6 +27,8 @@ func TestBrokenRules(t *testing.T) {
 		{runmodel.ResultStays, "../../checkpoints/runstore/keep.go", "p.spareRun(r, m.Explain())", "continue"},
 		{runmodel.ResultStays, "../../checkpoints/runstore/prune.go", "!r.HasSucceeded() || failed[dir]", "failed[dir]"},
 		{runmodel.ResultStays, "../../checkpoints/runstore/prune.go", "if p.isIntact[dir] {", "if true {"},
+		{runmodel.ResultStays, "../../checkpoints/runstore/links.go", "_, err = n.Keep(ctx)", ""},
+		{runmodel.ResultStays, "../../checkpoints/runstore/removal/removal.go", "slices.ContainsFunc(c.Deleted, mayFollow)", "mayFollow == nil"},
 		{runmodel.NameMeansOneRun, "../../checkpoints/runstore/resolve.go", "isDirectory := n.chooseTrained(ctx, q, trained)", "isDirectory := false"},
 		{runmodel.RepeatContinues, "startstore.go", "c.IsDenied() && isNeeded", "false && isNeeded"},
 		{runmodel.SuccessIsCurrent, "startrule.go", `return now.URL != "" && !isSameSource(was, now)`, "return false"},

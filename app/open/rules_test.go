@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runmodel"
 	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
@@ -70,6 +71,9 @@ func checkSequences(t *testing.T, draw func(seed uint64) runmodel.Sequence) {
 		}
 	})
 }
+
+// advanceClock moves the fake clock on which all worlds run.
+func advanceClock(by time.Duration) { time.Sleep(by) }
 
 // TestRareSequences repeats sequences that have found faults, and lie beyond the usual seeds.
 func TestRareSequences(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/app/open"
@@ -19,7 +20,9 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/kept"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/outputs"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/removal"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runmodel"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/testkit/ramdisk"
@@ -100,12 +103,14 @@ type world struct {
 	commands  int // that have begun to train
 	isDamaged bool
 	backup    bytes.Buffer
+	links     []runstore.Link
+	submitted map[string]removal.Job // by key, with an id that no other cluster has used
 }
 
 func newWorld(t *testing.T, shared *fixtures, kind runmodel.Kind) *world {
 	dir, err := os.MkdirTemp(shared.dir, "world")
 	must(t, err)
-	return &world{t: t, shared: shared, kind: kind, dir: dir, store: memoryStore{mem.New(), storeURL}, cluster: newToyCluster(t)}
+	return &world{t: t, shared: shared, kind: kind, dir: dir, store: memoryStore{mem.New(), storeURL}, cluster: newToyCluster(t), submitted: map[string]removal.Job{}}
 }
 
 func (w *world) close()                        { must(w.t, os.RemoveAll(w.dir)) }
@@ -128,6 +133,7 @@ func (w *world) Prune(keep int) {
 	for allowed := 1; ; allowed++ {
 		plan, err := runstore.PlanPruning(w.t.Context(), w.store, keep)
 		must(w.t, err)
+		plan.SpareLinked(w.links)
 		for j := range w.cluster.View().Jobs() {
 			if j.Kept {
 				plan.SpareRunsOf(state.NewestCheckpoint(j).GetDirectory(), "kept")
@@ -168,7 +174,7 @@ func (w *world) Keep(name string) (undo func()) {
 	}
 	control(logpb.JobAction_JOB_ACTION_KEEP)
 	result := w.Resolve(name)
-	file := kept.NameJob(fmt.Sprint("job-", w.commands))
+	file := kept.NameJob(w.submitted[name].ID)
 	must(w.t, kept.Write(ctx, w.store, file, kept.Mark{Checkpoints: []string{result.Final, result.Best}}))
 	return func() {
 		control(logpb.JobAction_JOB_ACTION_UNKEEP)
@@ -344,7 +350,7 @@ func (w *world) Train(c runmodel.Command, in runmodel.Inputs, d runmodel.Denial)
 		defer w.store.Inject(nil)
 	}
 	opener, spec, request := w.describe(c, in)
-	g := &gang{t: w.t, command: c, inputs: in, opener: opener, spec: spec, store: w.store, cluster: w.cluster}
+	g := &gang{t: w.t, command: c, inputs: in, opener: opener, spec: spec, store: listingStore{memoryStore: w.store}, cluster: w.cluster}
 	start := w.startLocally
 	if runmodel.IsKey(c.Name) {
 		start = w.submit
@@ -354,7 +360,14 @@ func (w *world) Train(c runmodel.Command, in runmodel.Inputs, d runmodel.Denial)
 	}
 	w.commands++
 	g.outcome.Output = fmt.Sprint(w.commands)
+	j := removal.Job{ID: fmt.Sprint("job-", w.commands), Submitted: time.Now(), HasTrained: true}
+	if c.Release == "" {
+		g.store.list = written.NewWriter(j.ID)
+	}
 	g.train()
+	j.Ended = time.Now()
+	w.submitted[c.Name] = j
+	advanceClock(time.Minute)
 	return g.outcome
 }
 

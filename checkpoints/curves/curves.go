@@ -1,7 +1,8 @@
 // Package curves keeps the curves of a run: its loss, its learning rate, the score of its
 // evaluations and others, by step. They lie beside the run's checkpoints, in files that TensorBoard
 // reads. Every member of a gang remembers the newest steps, and rank 0 stores them. So a member
-// that is killed takes no part of a curve with it.
+// that is killed takes no part of a curve with it. If the whole gang is lost, the curves still
+// reach its newest checkpoint: see Recorder.StoreUpTo.
 //
 // Curves have times, and so they are never part of a digest. A store that fails costs at most a
 // part of the curves, never a step.
@@ -44,6 +45,9 @@ func IsScore(name string) bool {
 // SumPrefix begins the names of the curves of a loss's named sums.
 const SumPrefix = "train/"
 
+// isEvaluated reports whether only evaluations add points to a curve.
+func isEvaluated(name string) bool { return IsScore(name) && !strings.HasPrefix(name, SumPrefix) }
+
 // FindUnevaluated returns the last step of a run and that of its last evaluation. found is false if
 // they are equal, or if the run has no evaluation.
 func FindUnevaluated(all []Series) (last, evaluated ringleader.Step, found bool) {
@@ -53,7 +57,7 @@ func FindUnevaluated(all []Series) (last, evaluated ringleader.Step, found bool)
 		}
 		if end := slices.Max(s.Steps); s.Name == Loss {
 			last = end
-		} else if IsScore(s.Name) && !strings.HasPrefix(s.Name, SumPrefix) {
+		} else if isEvaluated(s.Name) {
 			evaluated = max(evaluated, end)
 		}
 	}

@@ -99,6 +99,10 @@ func encodeFile(by writer, first ringleader.Step, at time.Time, entries []Entry)
 	if first > 0 {
 		file = appendRecord(file, encodeEvent(first, at, eventSession, sessionStart))
 	}
+	return appendEntries(file, entries)
+}
+
+func appendEntries(file []byte, entries []Entry) []byte {
 	for _, e := range entries {
 		event := encodeEvent(e.Step, e.Time, eventSummary, encodeValues(e.Values))
 		if e.Score != nil {

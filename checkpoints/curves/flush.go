@@ -2,8 +2,10 @@ package curves
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
 // FlushInBackground starts to store a job's entries so far, and returns at once. It stores nothing
@@ -45,6 +47,38 @@ func (r *Recorder) StoreEvaluations(ctx context.Context, job ringleader.JobID, e
 	select {
 	case <-s.done:
 	case <-ctx.Done():
+	}
+}
+
+// StoreUpTo returns nil when the store has the steps of a job up to to.Step, as far as this worker
+// remembers them. The member that completes a checkpoint calls it first: a job that resumes there
+// never makes these steps again.
+func (r *Recorder) StoreUpTo(ctx context.Context, job ringleader.JobID, to Target) error {
+	r.mu.Lock()
+	if r.job != job {
+		r.mu.Unlock()
+		return nil
+	}
+	s, result := r.storing, make(chan error, 1)
+	var requests chan<- request
+	if s != nil {
+		requests = s.requests
+	} else {
+		s = r.startFlush(to)
+		close(s.end)
+	}
+	r.mu.Unlock()
+	for {
+		select {
+		case requests <- request{to.Step, result}:
+			requests = nil
+		case err := <-result:
+			return err
+		case <-s.done:
+			return s.failure
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", checkpoints.ErrUnavailable, ctx.Err())
+		}
 	}
 }
 

@@ -29,7 +29,10 @@ type joiner struct {
 }
 
 func (j *joiner) readRun(ctx context.Context, store checkpoints.Store, run int, began time.Time) ([]Series, error) {
-	damage, err := readFiles(ctx, store, run, began, j.addFile)
+	damage, err := readOwnFiles(ctx, []StoredRun{{store, run}}, began, func() func([]event) {
+		*j = joiner{limit: j.limit}
+		return j.addFile
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ const (
 )
 
 // Recorder remembers the newest steps of the job that a worker trains. A worker has one Recorder
-// for all its generations. Only StoreEvaluations and Wait wait for a store.
+// for all its generations. Only StoreUpTo, StoreEvaluations and Wait wait for a store.
 type Recorder struct {
 	mu         sync.Mutex
 	job        ringleader.JobID

@@ -26,6 +26,10 @@ const (
 	fileShare = 100
 )
 
+// checkpointFiles is the number of files that a generation stores for its checkpoints. A job may
+// have a checkpoint every few seconds, so later ones replace the newest file by a longer one.
+const checkpointFiles = 100
+
 // Target is where rank 0 stores the curves of a generation.
 type Target struct {
 	Open       func(ctx context.Context) (checkpoints.Store, error)
@@ -48,6 +52,8 @@ type Storing struct {
 	due      chan struct{} // capacity 1
 	end      chan struct{}
 	done     chan struct{}
+	requests chan request
+	failure  error // of the last attempt; others may read it once done is closed
 
 	evaluations, nextEvaluation int // as steps and nextFile
 
@@ -56,6 +62,16 @@ type Storing struct {
 	newest  int64           // number in the name of the newest file
 	stored  ringleader.Step // the last one in the store
 	follows bool            // the newest file in the store is that of an earlier run
+
+	requested int    // the number of files that requests have caused
+	tailName  string // of the file to which the next request adds its steps; empty: none
+	tail      []byte // its content
+}
+
+// request asks a Storing for the steps up to a checkpoint's.
+type request struct {
+	step   ringleader.Step
+	result chan error // capacity 1
 }
 
 // Store starts to store the steps of a generation. The caller must call End.
@@ -70,6 +86,7 @@ func (r *Recorder) Store(to Target) *Storing {
 func (r *Recorder) startStoring(h *history, to Target) *Storing {
 	s := &Storing{recorder: r, history: h, to: to, nextFile: fileSteps}
 	s.due, s.end, s.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
+	s.requests = make(chan request)
 	r.unfinished = append(r.unfinished, s)
 	go s.run()
 	return s
@@ -134,17 +151,30 @@ func (s *Storing) run() {
 	defer s.markDone()
 	began, timer := time.Now(), time.NewTimer(fileTime)
 	defer timer.Stop()
-	for ended := false; !ended; timer.Reset(max(fileTime, time.Since(began)/fileShare)) {
+	for ended := false; !ended; {
 		select {
 		case <-timer.C:
 		case <-s.due:
 		case <-s.end:
 			ended = true
+		case r := <-s.requests:
+			r.result <- s.storeRequested(r.step)
+			continue
 		}
-		if err := s.storeEntries(); err != nil { // the next attempt has these steps too
-			s.to.Log.Warn("store curves", "generation", s.to.Generation, "error", err)
+		s.failure = s.storeEntries(false)
+		if s.failure != nil { // the next attempt has these steps too
+			s.to.Log.Warn("store curves", "generation", s.to.Generation, "error", s.failure)
 		}
+		timer.Reset(max(fileTime, time.Since(began)/fileShare))
 	}
+}
+
+func (s *Storing) storeRequested(step ringleader.Step) error {
+	if s.found && s.stored >= step {
+		return nil
+	}
+	s.requested++
+	return s.storeEntries(s.requested > checkpointFiles)
 }
 
 func (s *Storing) markDone() {
@@ -155,8 +185,12 @@ func (s *Storing) markDone() {
 	close(s.done)
 }
 
-// storeEntries writes a file with all entries that are not in the store yet.
-func (s *Storing) storeEntries() error {
+// storeEntries writes a file with all entries that are not in the store yet. Calls with extends
+// that follow each other write the same file, each time with the new entries at its end.
+func (s *Storing) storeEntries(extends bool) error {
+	if !extends {
+		s.tailName, s.tail = "", nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.to.Limit)
 	defer cancel()
 	if steps, evaluations := s.entriesAfter(s.stored); len(steps)+len(evaluations) == 0 {
@@ -186,22 +220,38 @@ func (s *Storing) storeEntries() error {
 	if begins := s.follows || s.to.Run == 0 && first == 1 && len(steps) > 0; !begins {
 		first = 0
 	}
-	file := encodeFile(writer{s.to.Run, s.to.Nonce}, first, now, entries)
-	number := max(now.Unix(), s.newest+1)
-	for {
-		err = checkpoints.WriteObject(ctx, store, fileName(number, s.to.Generation, last), file, true)
-		if !errors.Is(err, checkpoints.ErrExist) || ctx.Err() != nil {
-			break
-		}
-		number++ // another run has taken the name since the store was listed
+	name, file := s.tailName, slices.Clip(s.tail)
+	if name != "" {
+		file = appendEntries(file, entries)
+		err = checkpoints.WriteObject(ctx, store, name, file, false)
+	} else {
+		file = encodeFile(writer{s.to.Run, s.to.Nonce}, first, now, entries)
+		name, err = s.writeNewFile(ctx, store, file, now, last)
 	}
 	if err != nil {
 		return err
 	}
-	s.newest, s.stored = number, last
-	s.follows = false
+	if extends {
+		s.tailName, s.tail = name, file
+	}
+	s.stored, s.follows = last, false
 	s.forgetEvaluations(evaluations)
 	return nil
+}
+
+// writeNewFile stores a file under a name that sorts after all others, and returns that name.
+func (s *Storing) writeNewFile(ctx context.Context, store checkpoints.Store, file []byte, now time.Time, last ringleader.Step) (string, error) {
+	for number := max(now.Unix(), s.newest+1); ; number++ {
+		name := fileName(number, s.to.Generation, last)
+		err := checkpoints.WriteObject(ctx, store, name, file, true)
+		if err == nil {
+			s.newest = number
+		}
+		// Another run may have taken the name since the store was listed.
+		if !errors.Is(err, checkpoints.ErrExist) || ctx.Err() != nil {
+			return name, err
+		}
+	}
 }
 
 // findNewest finds the last step that earlier generations have stored. The generation's own members
@@ -230,8 +280,9 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 			return err
 		}
 		events, damage := decodeFile(file)
-		s.follows = len(events) > 0 && s.isOtherRun(events[0].writer)
-		isOwn = err == nil && damage == nil && !s.follows
+		isOther := len(events) > 0 && s.isOtherRun(events[0].writer)
+		s.follows = isOther && !s.isOvertakenBy(events[0])
+		isOwn = err == nil && damage == nil && !isOther
 	}
 	s.found = true
 	if !isOwn {
@@ -242,6 +293,13 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 		}
 	}
 	return nil
+}
+
+// isOvertakenBy tells whether another run has stored a file since the steps that this worker
+// remembers began. The worker is then late, and must not make TensorBoard end that run's curves.
+func (s *Storing) isOvertakenBy(head event) bool {
+	steps, _ := s.entriesAfter(0)
+	return head.nonce != "" && len(steps) > 0 && head.time > float64(steps[0].Time.UnixMicro())/1e6
 }
 
 // isOtherRun tells whether the newest file is known to be of a different run than the target's.

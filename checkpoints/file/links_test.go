@@ -2,8 +2,10 @@ package file
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -151,7 +153,7 @@ func TestOpenWithin(t *testing.T) {
 		if err == nil {
 			err = storetest.Put(t.Context(), s, "x", nil, false)
 		}
-		if (err == nil) != allowed {
+		if (err == nil) != allowed || errors.Is(err, checkpoints.ErrUnavailable) {
 			t.Errorf("store in %q: %v, allowed = %t", dir, err, allowed)
 		}
 	}
@@ -167,5 +169,25 @@ func TestOpenWithin(t *testing.T) {
 	}
 	if left, err := os.ReadDir(outside); err != nil || len(left) > 0 {
 		t.Errorf("outside of the limit there is %v, %v", left, err)
+	}
+}
+
+// TestImpossiblePathIsNoOutage: no one should wait for such a store, and a history that keeps only
+// the beginning of the error has its cause.
+func TestImpossiblePathIsNoOutage(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Symlink("loop", filepath.Join(dir, "loop")); err != nil {
+		t.Fatal(err)
+	}
+	for name, cause := range map[string]error{strings.Repeat("k", 3000): unix.ENAMETOOLONG, "loop": unix.ELOOP, "a\x00b": unix.EINVAL} {
+		for _, limit := range []string{"", dir} {
+			s, err := OpenWithin(limit, filepath.Join(dir, name))
+			if err == nil {
+				err = storetest.Put(t.Context(), s, "x", nil, false)
+			}
+			if !errors.Is(err, checkpoints.ErrRefused) || !errors.Is(err, cause) || !strings.Contains(fmt.Sprintf("%.400v", err), cause.Error()) {
+				t.Errorf("%.20q within %q: %.500v; want a refusal that begins with %q", name, limit, err, cause)
+			}
+		}
 	}
 }

@@ -50,13 +50,13 @@ func OpenWithin(limit, dir string) (*Store, error) {
 	s := &Store{limit: limit}
 	var err error
 	if s.dir, err = filepath.Abs(dir); err != nil {
-		return nil, fmt.Errorf("open store %q: %w", dir, wrapError(err))
+		return nil, fmt.Errorf("open store %q: %w", clipPath(dir), wrapError(err))
 	}
 	root, err := s.openRoot()
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	} else if err != nil {
-		return nil, fmt.Errorf("open store %q: %w", dir, wrapError(err))
+		return nil, fmt.Errorf("open store %q: %w", clipPath(dir), wrapError(err))
 	}
 	return s, root.Close()
 }

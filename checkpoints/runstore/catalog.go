@@ -33,6 +33,8 @@ type Checkpoint struct {
 	Origin *checkpoints.Origin
 	// Problem says why an existing origin cannot be read: it is damaged, or the store denies it.
 	Problem error
+
+	sealed time.Time // see readSealed; zero unless it matters
 }
 
 // IsDenied reports whether the store refuses to read the checkpoint, as it does for archived files.
@@ -122,6 +124,9 @@ func (r *Reader) Read(ctx context.Context, store checkpoints.Store) (*Catalog, e
 		r.origins[versions[cp.Dir]] = cp.Origin
 	}
 	c.sortIntoRuns()
+	if err := r.readSealed(ctx, store, c); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 
@@ -194,7 +199,7 @@ func (c *Catalog) sortIntoRuns() {
 
 func (c *Catalog) sortRuns() {
 	slices.SortStableFunc(c.Runs, func(a, b *Run) int {
-		return cmp.Or(cmp.Compare(b.Number(), a.Number()), CompareWritten(b.Newest(), a.Newest()))
+		return cmp.Or(cmp.Compare(b.Number(), a.Number()), compareSealed(b.Newest(), a.Newest()))
 	})
 }
 

@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/kept"
@@ -71,38 +67,6 @@ func (p *Pruning) spareMarked(ctx context.Context) error {
 			if m.Problem != nil || m.Run == r.Number() || slices.ContainsFunc(m.Checkpoints, r.Has) {
 				p.spareRun(r, m.Explain())
 			}
-		}
-	}
-	return nil
-}
-
-// spareLinked spares the checkpoints to which a symbolic link in the store leads, or to one of
-// whose files. The link's own text counts too, since other machines may mount the store elsewhere.
-func (p *Pruning) spareLinked() error {
-	root := findFolder(FindPlace(p.store.URL()))
-	if root == "" {
-		return nil
-	}
-	links := map[string]string{} // by each element of their targets
-	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-			return nil // a listing of the store skips these too
-		} else if err != nil || entry.Type() != fs.ModeSymlink {
-			return err
-		}
-		text, _ := os.Readlink(name)
-		target, _ := filepath.EvalSymlinks(name) // empty if the link leads nowhere
-		for element := range strings.SplitSeq(text+"/"+target, "/") {
-			links[element] = strings.TrimPrefix(name, root+"/")
-		}
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("look for links: %w", err)
-	}
-	for i, c := range p.Checkpoints {
-		if link := links[c.Directory]; link != "" && c.Spared == "" {
-			p.Checkpoints[i].Spared = "the link " + link + " names it"
 		}
 	}
 	return nil

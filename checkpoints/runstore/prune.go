@@ -1,6 +1,7 @@
 package runstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/retention"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Pruning deletes the checkpoints of a store's older completed runs. It may be killed at any time.
@@ -75,7 +78,10 @@ func PlanPruning(ctx context.Context, store checkpoints.Store, keep int) (*Pruni
 			p.spareRun(r, "some checkpoints of its run do not record it")
 		}
 	}
-	return p, errors.Join(p.spareMarked(ctx), p.spareLinked())
+	unread := p.spareMarked(ctx)
+	links, err := ListLinks(store.URL())
+	p.SpareLinked(links)
+	return p, errors.Join(unread, err)
 }
 
 // addRemains returns a catalog that also has the directories with an origin but no manifest.
@@ -114,8 +120,9 @@ func (p *Pruning) chooseRuns(ctx context.Context, complete, withRemains *Catalog
 	return nil
 }
 
-// countRuns returns the numbers of the runs that take the places, at most keep. A run counts if it
-// has succeeded, and if its final checkpoint verifies and is not among failed.
+// countRuns returns the numbers of the runs that take the places, at most keep. A run counts if the
+// store shows that it has succeeded, and if its final checkpoint verifies and is not among
+// failed.
 func (p *Pruning) countRuns(ctx context.Context, failed map[string]bool) (counted []int, _ error) {
 	p.Notes = nil
 	for _, r := range p.completed {
@@ -127,16 +134,51 @@ func (p *Pruning) countRuns(ctx context.Context, failed map[string]bool) (counte
 			p.Notes = append(p.Notes, fmt.Sprintf("run %d does not count, because its job has not succeeded", r.Number()))
 			continue
 		}
-		switch err := p.verifyOnce(ctx, dir); {
-		case errors.Is(err, checkpoints.ErrUnavailable):
+		why, err := p.findDoubt(ctx, r)
+		if errors.Is(err, checkpoints.ErrUnavailable) {
 			return nil, err
-		case err != nil:
-			p.Notes = append(p.Notes, fmt.Sprintf("run %d does not count, because its final checkpoint does not verify: %v", r.Number(), err))
-		default:
-			counted = append(counted, r.Number())
+		} else if err != nil {
+			p.Notes = append(p.Notes, fmt.Sprintf("run %d does not count, because %s: %v", r.Number(), why, err))
+			continue
 		}
+		counted = append(counted, r.Number())
 	}
 	return counted, nil
+}
+
+// findDoubt returns an error, and what it means, if a run that records no failure does not count.
+func (p *Pruning) findDoubt(ctx context.Context, r *Run) (why string, _ error) {
+	if err := p.verifyOnce(ctx, r.Newest().Dir); err != nil {
+		return "its final checkpoint does not verify", err
+	}
+	return "the store does not show that it has passed its required evaluation", p.checkPassed(ctx, r)
+}
+
+// checkPassed returns an error if a run's required evaluation may have failed. An earlier version
+// did not record that in the origin, but only an evaluation that passes leaves a point in the
+// curves.
+func (p *Pruning) checkPassed(ctx context.Context, r *Run) error {
+	final := r.Newest()
+	if final.Origin.End.Passed {
+		return nil
+	}
+	m, _, err := checkpoints.ReadManifest(ctx, p.store, final.Dir)
+	if err != nil {
+		return err
+	}
+	text, err := checkpoints.ReadJob(ctx, p.store, final.Dir, m)
+	if err != nil {
+		return err
+	}
+	spec, _ := job.FromCanonical(text) // Go programs may store any JSON
+	if !spec.How.Evaluate.Required {
+		return nil
+	}
+	found, err := curves.HasEvaluation(ctx, curves.StoredRun{Store: p.store, Run: r.Number()}, final.Step)
+	if found {
+		return nil
+	}
+	return cmp.Or(err, fmt.Errorf("its curves have no evaluation of step %d", final.Step))
 }
 
 // verifyOnce reads a whole checkpoint, unless it has proved intact before.

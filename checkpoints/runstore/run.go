@@ -21,7 +21,7 @@ func (r *Run) Number() int { return r.Origin.RunNumber() }
 func (r *Run) Newest() Checkpoint {
 	newest := r.Checkpoints[0]
 	for _, c := range r.Checkpoints {
-		if c.completesRun() && (!newest.completesRun() || CompareWritten(c, newest) > 0) {
+		if c.completesRun() && (!newest.completesRun() || compareSealed(c, newest) > 0) {
 			newest = c
 		}
 	}

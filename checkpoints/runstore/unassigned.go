@@ -3,7 +3,6 @@ package runstore
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/curves"
@@ -61,12 +60,10 @@ func (n *Named) isNewer(ctx context.Context, c, chosen Checkpoint) bool {
 		chosen.Written = chosen.Joined
 		return CompareWritten(c, chosen) > 0
 	}
-	this := n.readTime(ctx, c.Dir)
-	that := n.readTime(ctx, chosen.Dir)
-	if this.IsZero() || that.IsZero() || this.Equal(that) {
-		return CompareWritten(c, chosen) > 0
-	}
-	return this.After(that)
+	var r Reader
+	c.sealed, _ = r.readTime(ctx, n.Store, c.Dir) // without one, the times of the files decide
+	chosen.sealed, _ = r.readTime(ctx, n.Store, chosen.Dir)
+	return compareSealed(c, chosen) > 0
 }
 
 // mayEndLaterRun reports whether any later run has trained to the step of c, and has no other
@@ -86,15 +83,6 @@ func (n *Named) mayEndLaterRun(ctx context.Context, c Checkpoint) bool {
 		}
 	}
 	return false
-}
-
-// readTime returns the time in a checkpoint's manifest, which is zero if it cannot be read.
-func (n *Named) readTime(ctx context.Context, dir string) time.Time {
-	m, _, err := checkpoints.ReadManifest(ctx, n.Store, dir)
-	if err != nil {
-		return time.Time{}
-	}
-	return m.Volatile.Time
 }
 
 // findProblem describes the first matching checkpoint whose origin cannot be read, or returns nil.

@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -46,8 +47,9 @@ func coordinatorMoveStores() *cobra.Command {
 		Long: `
 Copy all that lies below FROM to TO first; each is a folder or an s3:// URL. The command
 checks the copy from this machine, lists the jobs, and changes them only with --yes. It
-refuses while one of them trains, and copies and deletes nothing. If it is interrupted,
-run it again.`,
+refuses while one of them trains, and copies and deletes nothing. If the copy lacks a link
+that protects a checkpoint from pruning, the command marks that run as kept. If it is
+interrupted, run it again.`,
 		Example: "  ringleader coordinator move-stores /shared/stores s3://bucket/stores\n" +
 			"  ringleader coordinator move-stores /shared/stores s3://bucket/stores --yes",
 	}
@@ -81,8 +83,12 @@ func (m *storeMove) moveJobs(ctx context.Context, cl *client.Client, out io.Writ
 		err = exitcode.With(exitcode.Input, fmt.Errorf("%s lacks files of %d jobs, so nothing was changed; "+
 			"complete the copy, or pass --allow-missing if they are lost", m.to, lacking))
 	case !m.yes:
+		err = m.replaceLinks(ctx)
 		fmt.Fprintln(stderr, "Nothing was changed. To move these jobs, repeat the command with --yes.")
 	default:
+		if err := m.replaceLinks(ctx); err != nil {
+			return err
+		}
 		if err := cl.RelocateJobs(ctx, m.from.String(), m.to.String(), plan); err != nil {
 			return err
 		}
@@ -97,6 +103,62 @@ func (m *storeMove) moveJobs(ctx context.Context, cl *client.Client, out io.Writ
 		}
 		return j.ID + "\t" + printable.Escape(j.NewStore) + "\t" + printable.Escape(result)
 	}))
+}
+
+// replaceLinks marks the checkpoints that a link protects below FROM, if the copy has lost the
+// link. Without --yes it only names them.
+func (m *storeMove) replaceLinks(ctx context.Context) error {
+	links, unread := runstore.ListLinks(m.from.String())
+	if unread != nil { // the old disk may be gone
+		fmt.Fprintln(stderr, "ringleader: warning: links in FROM get no marks:", printable.Escape(unread.Error()))
+	}
+	if len(links) == 0 {
+		return nil
+	}
+	copied, err := runstore.ListLinks(m.to.String())
+	if err != nil {
+		return open.WithStoreCode(fmt.Errorf("TO: %w", err))
+	}
+	for _, l := range links {
+		if slices.Contains(copied, l) {
+			continue
+		}
+		// A link protects a checkpoint of any store around it.
+		for store := m.to.Join(l.Name).Parent(); store.Within(m.to); store = store.Parent() {
+			if err := m.replaceLink(ctx, store, l); err != nil {
+				return open.WithStoreCode(fmt.Errorf("the link %s protects %s from pruning, but the copy lacks the link and cannot be marked, "+
+					"so no job was moved; run `ringleader checkpoint keep` on that checkpoint, or remove the link: %w",
+					m.from.Join(l.Name), store.Join(l.Checkpoint), err))
+			}
+			if store == m.to {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// replaceLink marks the checkpoint of a link in the store at a place, if that store has it.
+func (m *storeMove) replaceLink(ctx context.Context, at place.Place, l runstore.Link) error {
+	store, err := opener.Stores.OpenStore(ctx, at.String())
+	if err == nil {
+		defer store.Close()
+		_, err = store.Stat(ctx, path.Join(l.Checkpoint, checkpoints.ManifestName))
+	}
+	if errors.Is(err, checkpoints.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	outcome := "will be marked"
+	if m.yes {
+		if err := runstore.KeepLinked(ctx, store, l); err != nil {
+			return err
+		}
+		outcome = "is marked"
+	}
+	fmt.Fprintln(stderr, printable.Escape(fmt.Sprintf("The copy lacks the link %s, so %s %s as kept.", l.Name, at.Join(l.Checkpoint), outcome)))
+	return nil
 }
 
 // checkCopies checks that the files of each job in the plan have been copied to TO. It returns a

@@ -39,8 +39,8 @@ type Claim struct {
 // MaxDeleted keeps a claim well below maxSize.
 const MaxDeleted = 2000
 
-// Deleted says which files of a store are those of a deleted job. Its times are by the store's
-// clock.
+// Deleted says which files of a store are those of a deleted job. Its times are compared
+// with those that the files record.
 type Deleted struct {
 	Job   string    `json:"job"`
 	From  time.Time `json:"from,omitzero"` // zero: the store was new

@@ -149,8 +149,8 @@ func (o Origins) MayReplace(name string) bool {
 }
 
 // Trim removes the oldest outputs that jobs have written until the others are within the limits,
-// and returns their names. It keeps those that isNew accepts, since the times of a store may be
-// whole seconds.
+// and returns their names. It keeps those that isNew accepts. Outputs without a recorded order go
+// first, and only among them do the times of the files decide.
 func Trim[I ~object.Info](ctx context.Context, store object.Lister[I], isNew func(name string) bool) (removed []string, _ error) {
 	files, err := List(ctx, store)
 	if err != nil || len(files) <= MaxFiles && TotalSize(files) <= MaxBytes {
@@ -160,9 +160,19 @@ func Trim[I ~object.Info](ctx context.Context, store object.Lister[I], isNew fun
 	if err != nil {
 		return nil, err
 	}
+	recorded, err := readMarks(ctx, store)
+	if errors.Is(err, object.ErrUnavailable) {
+		return nil, err
+	}
 	files = origins.own
 	count, size := len(files), TotalSize(files)
-	slices.SortStableFunc(files, func(a, b File) int { return a.Modified.Compare(b.Modified) })
+	slices.SortStableFunc(files, func(a, b File) int {
+		x, y := recorded.Files[a.Name].Serial, recorded.Files[b.Name].Serial
+		if x == 0 && y == 0 {
+			return a.Modified.Compare(b.Modified)
+		}
+		return cmp.Compare(x, y)
+	})
 	for _, f := range files {
 		if count <= MaxFiles && size <= MaxBytes {
 			break

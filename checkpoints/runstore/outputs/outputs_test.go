@@ -77,3 +77,22 @@ func TestTrimAndSweep(t *testing.T) {
 		t.Errorf("left %v; want a, mine and new", left)
 	}
 }
+
+// TestTrimInACopy: the files' times are the reverse of the order in which the job wrote them.
+func TestTrimInACopy(t *testing.T) {
+	dir := t.TempDir()
+	store, err := file.Open(dir)
+	noError(t, err)
+	for age, name := range []string{"b", "d", "a", "c"} {
+		update, err := BeginUpdate(t.Context(), store, 1, []string{name})
+		noError(t, err)
+		noError(t, Put(t.Context(), store, name, strings.NewReader(""), 0))
+		path, at := filepath.Join(dir, Dir, name), time.Now().Add(-time.Duration(age)*time.Hour)
+		noError(t, errors.Join(os.Truncate(path, MaxBytes/2), os.Chtimes(path, at, at)))
+		noError(t, update.Finish(t.Context(), map[string]int64{name: MaxBytes / 2}, nil))
+	}
+	removed, err := Trim(t.Context(), store, func(string) bool { return false })
+	if err != nil || !slices.Equal(removed, []string{"b", "d"}) {
+		t.Errorf("removed %q, %v; want b and d", removed, err)
+	}
+}

@@ -28,6 +28,9 @@ type mark struct {
 	Run int `json:"run"`
 	// Size shows if the file has been replaced since. People and older workers write no marks.
 	Size int64 `json:"size"`
+	// Serial counts the updates of the store's outputs. Unlike the file's time, it tells the oldest
+	// outputs in a copy of the store too. It is 0 before version 0.14.
+	Serial int64 `json:"serial,omitempty"`
 }
 
 // marks is the content of RunsName. Later versions may add fields.
@@ -93,8 +96,12 @@ func (u *Update) Finish(ctx context.Context, sizes map[string]int64, removed []s
 	if u.run == unknownRun {
 		return nil
 	}
+	var last int64
+	for _, m := range u.marks.Files {
+		last = max(last, m.Serial)
+	}
 	for name, size := range sizes {
-		u.marks.Files[name] = mark{Run: u.run, Size: size}
+		u.marks.Files[name] = mark{Run: u.run, Size: size, Serial: last + 1}
 	}
 	for _, name := range removed {
 		delete(u.marks.Files, name)

@@ -32,6 +32,7 @@ func violate(rule int, format string, args ...any) *Violation {
 // Check carries out a sequence in a new world. It returns the first violation, or nil.
 func Check(w World, s Sequence) *Violation {
 	m := &model{world: w, kind: s.Kind, names: map[string]*name{}, outputs: map[string]*run{}, sources: map[string]int{"a": 1, "b": 3}}
+	m.nights.local = map[string]Result{}
 	for _, a := range s.Actions {
 		if v := m.apply(a); v != nil {
 			return v

@@ -20,11 +20,15 @@ const (
 	BackUp        Verb = "back the cluster up"
 	RestoreBackup Verb = "restore the backup"
 	PruneNights   Verb = "prune the nights, and keep one run"
+	LinkNight     Verb = "make a link to the last model"
+	CopyStore     Verb = "move the store to a copy that has new times and no links"
+	DeleteJobs    Verb = "delete all jobs"
 )
 
 var nightVerbs = []Verb{
 	GoodNight, GoodNight, GoodNight, FailedNight, FailedNight, ResumeNight, KeepJob, KeepRun, UndoKeeping,
 	DamageNight, DamageMarks, BackUp, RestoreBackup, PruneNights, PruneNights, PruneNights,
+	GoodNight, ResumeNight, ResumeNight, LinkNight, CopyStore, CopyStore, DeleteJobs, DeleteJobs,
 }
 
 // NightWorld is a World that also carries out the verbs of nights.
@@ -35,6 +39,12 @@ type NightWorld interface {
 	BackUp()
 	// Restore takes the cluster back to the last backup, or to a time before its first job.
 	Restore()
+	// Link adds a symbolic link to a checkpoint.
+	Link(checkpoint string)
+	// Copy moves the store to a copy whose files have other times, and which has no links.
+	Copy()
+	// DeleteJobs deletes all jobs of the cluster with their files, and returns their keys.
+	DeleteJobs() []string
 }
 
 // DrawNights returns the sequence of a seed for a NightWorld.
@@ -42,8 +52,8 @@ func DrawNights(seed uint64) Sequence {
 	r := rand.New(rand.NewPCG(seed, 2))
 	s := Draw(seed)
 	s.Actions = s.Actions[:r.IntN(3)]
-	for i := range 6 + r.IntN(8) {
-		c := Command{Name: fmt.Sprint("key-night-", i), KeepBest: r.IntN(2), StopAt: choose(r, 0, 0, 0, 0, Steps-Period)}
+	for i := range 6 + r.IntN(12) {
+		c := Command{Name: fmt.Sprint(choose(r, "key", "key", "dir"), "-night-", i), KeepBest: r.IntN(2), StopAt: choose(r, 0, 0, 0, 0, Steps-Period)}
 		s.Actions = append(s.Actions, Action{choose(r, nightVerbs...), c})
 	}
 	s.Finale = ""
@@ -59,6 +69,8 @@ type nights struct {
 	latest    string   // the one of them that is known to be the latest intact one, or empty
 	damaged   []string
 	kept      []keeping
+	linked    []string
+	local     map[string]Result // by directory: what it stood for when its command ended
 }
 
 type keeping struct {
@@ -81,6 +93,9 @@ func (m *model) applyNight(a Action) *Violation {
 	case UndoKeeping:
 		if len(n.kept) > 0 {
 			n.kept[0].undo()
+			if !IsKey(n.kept[0].name) {
+				n.linked = nil // the run's mark may have stood for a link too
+			}
 			n.kept = n.kept[1:]
 		}
 	case DamageNight:
@@ -97,9 +112,13 @@ func (m *model) applyNight(a Action) *Violation {
 		w.Restore()
 		n.lastJob = ""
 	case PruneNights:
-		if len(w.ListStored()) > 0 {
-			w.Prune(1)
-		}
+		v = n.prune(w)
+	case LinkNight:
+		n.linkLast(w)
+	case CopyStore:
+		v = n.copyStore(w)
+	case DeleteJobs:
+		v, intact = n.deleteJobs(w), nil // the jobs' own models may go
 	}
 	if v != nil {
 		return v
@@ -121,8 +140,13 @@ func (n *nights) train(w NightWorld, a Action) *Violation {
 	if len(got.Written) == 0 {
 		return nil // the store may be another job's
 	}
-	n.lastJob = c.Name
+	n.lastJob = ""
 	n.last = w.Resolve(c.Name)
+	if IsKey(c.Name) {
+		n.lastJob = c.Name
+	} else {
+		n.local[c.Name] = n.last
+	}
 	if got.Final != "" && stepOf(got.Final) != c.StopAt {
 		n.succeeded = append(n.succeeded, got.Final)
 		n.latest = got.Final

@@ -15,8 +15,10 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/object"
 )
@@ -38,11 +40,13 @@ const (
 type list struct {
 	Job   string   `json:"job"`
 	Files []string `json:"files"`
+	// Time is when the list was stored, by the worker's clock. It is missing before version 0.14.
+	Time time.Time `json:"time,omitzero"`
 }
 
 var (
 	listName  = regexp.MustCompile(`^` + Dir + `/list-[A-Z2-7]{26}\.json$`)
-	curveName = regexp.MustCompile(`^` + CurvesDir + `/events\.out\.tfevents\.\d{10}\.generation-\d+\.step-\d+$`)
+	curveName = regexp.MustCompile(`^` + CurvesDir + `/events\.out\.tfevents\.(\d{10})\.generation-\d+\.step-\d+$`)
 )
 
 // IsList reports whether a file of a store is a list.
@@ -52,6 +56,16 @@ func IsList(name string) bool { return listName.MatchString(name) }
 // step leaves such a file, and no later run replaces it. So one that no list has shows that an
 // earlier version has trained in the store.
 func IsCurve(name string) bool { return curveName.MatchString(name) }
+
+// TimeOfCurve returns the time in the name of a file of curves, and the zero time for other names.
+func TimeOfCurve(name string) time.Time {
+	match := curveName.FindStringSubmatch(name)
+	if match == nil {
+		return time.Time{}
+	}
+	seconds, _ := strconv.ParseInt(match[1], 10, 64) // ten digits always fit
+	return time.Unix(seconds, 0)
+}
 
 // entryOf returns what a list has for a file. A checkpoint has one entry. People choose the names
 // of outputs and may replace one, so their entries have the size too.
@@ -126,7 +140,7 @@ func (w *Writer) storeList(ctx context.Context, store object.Store) error {
 	w.mu.Lock()
 	name, entries := w.name, slices.Clone(w.open)
 	w.mu.Unlock()
-	text, err := json.Marshal(list{w.job, entries})
+	text, err := json.Marshal(list{w.job, entries, time.Now().UTC()})
 	if err == nil {
 		err = object.Write(ctx, store, name, append(text, '\n'), false)
 	}
@@ -146,13 +160,13 @@ func (w *Writer) storeList(ctx context.Context, store object.Store) error {
 
 // Lists is what the lists of a store say.
 type Lists struct {
-	writers map[string][]string // by entry or list: the jobs that have written it
-	jobs    map[string]bool
+	writers map[string][]string  // by entry or list: the jobs that have written it
+	jobs    map[string]time.Time // see LastWrite
 }
 
 // Read reads the lists of a store. The error wraps object.ErrCorrupt if one is damaged.
 func Read[I ~object.Info](ctx context.Context, store object.Lister[I]) (Lists, error) {
-	l := Lists{map[string][]string{}, map[string]bool{}}
+	l := Lists{map[string][]string{}, map[string]time.Time{}}
 	files, err := store.List(ctx, Dir+"/")
 	if err != nil {
 		return l, err
@@ -172,8 +186,11 @@ func Read[I ~object.Info](ctx context.Context, store object.Lister[I]) (Lists, e
 		if json.Unmarshal(text, &content) != nil || content.Job == "" {
 			return l, fmt.Errorf("read %s: %w: want a JSON object with job and files", name, object.ErrCorrupt)
 		}
-		l.jobs[content.Job] = true
+		l.noteWrite(content.Job, content.Time)
 		for _, entry := range append(content.Files, name) {
+			if content.Time.IsZero() {
+				l.noteWrite(content.Job, TimeOfCurve(entry))
+			}
 			if !slices.Contains(l.writers[entry], content.Job) {
 				l.writers[entry] = append(l.writers[entry], content.Job)
 			}
@@ -182,11 +199,24 @@ func Read[I ~object.Info](ctx context.Context, store object.Lister[I]) (Lists, e
 	return l, nil
 }
 
+func (l Lists) noteWrite(id string, at time.Time) {
+	if !at.Before(l.jobs[id]) {
+		l.jobs[id] = at
+	}
+}
+
+// LastWrite returns when a job has last announced a file, as its lists record it. It is the zero
+// time if they do not tell.
+func (l Lists) LastWrite(id string) time.Time { return l.jobs[id] }
+
 // Writers returns the ids of the jobs that have written a file, or a list.
 func (l Lists) Writers(name string, size int64) []string { return l.writers[entryOf(name, size)] }
 
 // HasJob reports whether a job has a list.
-func (l Lists) HasJob(id string) bool { return l.jobs[id] }
+func (l Lists) HasJob(id string) bool {
+	_, has := l.jobs[id]
+	return has
+}
 
 // IsEmpty reports whether the store has no list.
 func (l Lists) IsEmpty() bool { return len(l.jobs) == 0 }
