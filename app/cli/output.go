@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,6 +49,18 @@ func WriteJSON(stdout io.Writer, file string, v any) error {
 	}
 	if err := atomicfile.WriteFile(file, b, 0o666); err != nil {
 		return fmt.Errorf("--json: %w", err)
+	}
+	return nil
+}
+
+// WriteHTML writes a page to the file that --html names.
+func WriteHTML(file string, write func(io.Writer) error) error {
+	var b bytes.Buffer
+	if err := write(&b); err != nil {
+		return err
+	}
+	if err := atomicfile.WriteFile(file, b.Bytes(), 0o666); err != nil {
+		return fmt.Errorf("--html: %w", err)
 	}
 	return nil
 }

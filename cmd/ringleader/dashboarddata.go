@@ -9,12 +9,16 @@ import (
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 )
 
 // readStoredCurves returns the curves of a job's run in its store.
 func readStoredCurves(ctx context.Context, stores open.Stores, storeURL string, run, points int) ([]api.Curve, error) {
 	stored, err := runs.ReadThinnedCurves(ctx, stores, storeURL, run, points)
-	var list []api.Curve
+	return describeCurves(stored), err
+}
+
+func describeCurves(stored []curves.Series) (list []api.Curve) {
 	for _, s := range stored {
 		c := api.Curve{Name: s.Name, Values: s.Values}
 		for _, step := range s.Steps {
@@ -22,7 +26,7 @@ func readStoredCurves(ctx context.Context, stores open.Stores, storeURL string, 
 		}
 		list = append(list, c)
 	}
-	return list, err
+	return list
 }
 
 // readCurves returns the curves of a job for the person of a dashboard.

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 	"github.com/ringleader-dev/ringleader/app/runs"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 func newRuns() *cobra.Command {
@@ -21,22 +22,28 @@ func newRuns() *cobra.Command {
 
 func runsCompare() *cobra.Command {
 	var cluster clusterFlags
-	var jsonFile, sweep, owner string
+	var jsonFile, htmlFile, sweep, owner string
 	var points int
 	cmd := &cobra.Command{
 		Use: "compare RUN...", Short: "Show runs side by side, or rank the jobs of a sweep",
 		Long: `
 The columns show the scores, the cost, the settings that differ, and the loss. Worker
 hours add up each step's duration multiplied by its number of workers. The loss is a
-mean over a hundredth of the run. The JSON also has the curves.
+mean over a hundredth of the run. The JSON also has the curves, and --html draws them.
 
 With --sweep, each job is a row. Jobs are ranked by the best value of their metric, or
 by their final loss if they have none.`,
 		Example: "  ringleader runs compare run-a run-b\n  ringleader runs compare s3://bucket/run job-abcdefghij --json\n" +
-			"  ringleader runs compare --sweep tune",
+			"  ringleader runs compare run-a run-b --html runs.html\n  ringleader runs compare --sweep tune",
 		Args: func(_ *cobra.Command, args []string) error {
 			if (len(args) == 0) == (sweep == "") || owner != "" && sweep == "" {
 				return errors.New("want either runs, or --sweep and perhaps --owner")
+			}
+			if htmlFile != "" && sweep != "" {
+				return errors.New("--html draws named runs; to see the curves of a --sweep, open it in `ringleader dashboard`")
+			}
+			if htmlFile != "" && len(args) > gateway.MaxDrawnRuns {
+				return fmt.Errorf("--html: %d runs; allowed: at most %d, each with its own colour", len(args), gateway.MaxDrawnRuns)
 			}
 			return nil
 		},
@@ -62,15 +69,30 @@ by their final loss if they have none.`,
 				list = append(list, s)
 			}
 			c := runs.Compare(list)
-			return cli.WriteResult(cmd, jsonFile, c.Reduce(points), func(w io.Writer) error { return cli.PrintFolded(w, c.Rows(), cli.TerminalWidth(w)) })
+			reduced, rows := c.Reduce(points), c.Rows()
+			err := cli.WriteResult(cmd, jsonFile, reduced, func(w io.Writer) error { return cli.PrintFolded(w, rows, cli.TerminalWidth(w)) })
+			if htmlFile != "" {
+				err = errors.Join(err, writeRunsPage(htmlFile, reduced.Runs, rows))
+			}
+			return err
 		},
 	}
 	cmd.Flags().StringVar(&sweep, "sweep", "", "KEY: rank the jobs of the sweep with this key, instead of RUNs")
 	cmd.Flags().StringVar(&owner, "owner", "", "NAME: owner of the sweep, if several people have its key")
+	cmd.Flags().StringVar(&htmlFile, "html", "", "FILE: write a page with the curves of all runs in one picture")
 	cli.AddJSONFlag(cmd, &jsonFile)
 	addPointsFlag(cmd, &points, 1000)
 	cluster.registerFlags(cmd)
 	return cmd
+}
+
+// writeRunsPage writes the page of --html. The first of the rows names the runs.
+func writeRunsPage(file string, list []*runs.Summary, rows [][]string) error {
+	var drawn []gateway.DrawnRun
+	for _, s := range list {
+		drawn = append(drawn, gateway.DrawnRun{Label: printable.HideCredentials(s.Run), Curves: describeCurves(s.Curves)})
+	}
+	return cli.WriteHTML(file, func(w io.Writer) error { return gateway.WriteRunsPage(w, drawn, rows[1:]) })
 }
 
 func addPointsFlag(cmd *cobra.Command, points *int, preset int) {

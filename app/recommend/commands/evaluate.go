@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/app/recommend"
-	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job/recspec"
@@ -99,7 +97,7 @@ are compared on the impressions on which neither has trained.`,
 				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if htmlFile != "" {
-				err = writeHTML(htmlFile, report.HTML)
+				err = cli.WriteHTML(htmlFile, report.HTML)
 			}
 			err = errors.Join(err, cli.WriteResult(cmd, jsonFile, report, func(w io.Writer) error { return printEvaluation(w, report) }))
 			return cmp.Or(err, checkRequirement(require, report.Against))
@@ -171,15 +169,4 @@ func evaluateRanker(
 		return nil, errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 	}
 	return report.Against, cli.PrintReport(cmd, jsonFile, report)
-}
-
-func writeHTML(file string, write func(io.Writer) error) error {
-	var b bytes.Buffer
-	if err := write(&b); err != nil {
-		return err
-	}
-	if err := atomicfile.WriteFile(file, b.Bytes(), 0o666); err != nil {
-		return fmt.Errorf("--html: %w", err)
-	}
-	return nil
 }

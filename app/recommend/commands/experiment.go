@@ -40,7 +40,7 @@ of their log.`,
 				return errors.Join(err, cli.WriteFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if htmlFile != "" {
-				err = writeHTML(htmlFile, report.HTML)
+				err = cli.WriteHTML(htmlFile, report.HTML)
 			}
 			return errors.Join(err, cli.PrintReport(cmd, jsonFile, report))
 		},
