@@ -3,6 +3,8 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -28,6 +30,23 @@ func (g *generation) beginCurves() (end func()) {
 // checkpoint which the member is storing.
 func (g *generation) storeScores(ctx context.Context, step ringleader.Step, scores []curves.Entry) {
 	g.agent.curves.StoreEvaluations(ctx, ringleader.JobID(g.assign.JobId), scores, g.makeCurvesTarget(step))
+}
+
+// annotateCheckpoint implements saver.Config.Annotate. The curves precede the manifest, so a stored
+// checkpoint has stored curves. An outage fails the attempt, which the saver repeats. If the store
+// refuses only the curves, the checkpoint is worth more than they are.
+func (g *generation) annotateCheckpoint(ctx context.Context, store checkpoints.Store, dir string, final bool) error {
+	if err := g.writeOrigin(ctx, store, dir, final); err != nil {
+		return err
+	}
+	step, _ := checkpoints.StepOfDir(dir)
+	err := g.agent.curves.StoreUpTo(ctx, ringleader.JobID(g.assign.JobId), g.makeCurvesTarget(step))
+	if errors.Is(err, checkpoints.ErrUnavailable) {
+		return fmt.Errorf("store curves: %w", err)
+	} else if err != nil {
+		g.agent.cfg.Log.Warn("a checkpoint is stored without its curves", "job", g.assign.JobId, "step", step, "error", err)
+	}
+	return nil
 }
 
 // makeCurvesTarget asks for what the store lacks of the curves, and for all after a step.

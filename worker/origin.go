@@ -73,7 +73,7 @@ type originWriter struct {
 	hasPassed atomic.Bool
 }
 
-// writeOrigin implements saver.Config.Annotate.
+// writeOrigin records the run in the checkpoint in dir.
 func (g *generation) writeOrigin(ctx context.Context, store checkpoints.Store, dir string, final bool) error {
 	w := &g.origins
 	if w.origin == nil {

@@ -29,7 +29,8 @@ func (a *agent) probeStore(ctx context.Context, how job.How) error {
 		return nil
 	case errors.Is(err, checkpoints.ErrUnavailable), errors.Is(err, checkpoints.ErrCannotDelete):
 	case errors.Is(err, checkpoints.ErrDenied), errors.Is(err, checkpoints.ErrRefused), errors.Is(err, checkpoints.ErrNotExist):
-		return fmt.Errorf("how.store %s: %w", how.Store, err)
+		// The job's history cuts a long text, and must have room for the cause.
+		return fmt.Errorf("how.store %.300s: %w", how.Store, err)
 	}
 	a.cfg.Log.Warn("store of the job", "store", how.Store, "error", err)
 	return nil
