@@ -51,7 +51,7 @@ func (s *upkeepService) PlanDeletion(ctx context.Context, req *rpcpb.PlanDeletio
 		}
 	}
 	others := listOthers(l.c.fsm.View(), jobs)
-	stores := l.c.planStores(ctx, jobs, others, l.c.measureStoreClock(ctx))
+	stores := l.c.planStores(ctx, jobs, others)
 	for _, r := range stores {
 		if r.err != nil {
 			return nil, status.Error(codes.FailedPrecondition, r.err.Error())

@@ -113,11 +113,17 @@ func (c *storesCluster) endJob(key, folder string, change func(*job.Spec)) (id, 
 	if store = filepath.Join(c.stores, folder); folder == "" {
 		store = filepath.Join(c.stores, id)
 	}
-	for _, name := range []string{storedStep + "/" + checkpoints.ManifestName, storedStep + "/" + checkpoints.IndexName, "logs/w.jsonl"} {
+	for _, name := range []string{storedStep + "/" + checkpoints.ManifestName, storedStep + "/" + checkpoints.IndexName} {
 		writeStored(c.t, filepath.Join(store, name), []byte("12345"))
 	}
+	writeLog(c.t, id, store)
 	writeStored(c.t, filepath.Join(store, claim.FileName), fmt.Appendf(nil, `{"owner": "ada", "job": %q}`, id))
 	return id, store
+}
+
+// writeLog writes a worker's log of 24 bytes, which names its job.
+func writeLog(t *testing.T, id, store string) {
+	writeStored(t, filepath.Join(store, "logs/w.jsonl"), fmt.Appendf(nil, `{"job":%q}`, id))
 }
 
 func (c *storesCluster) deleteJobs(cl *client.Client, s client.Selection) ([]*rpcpb.Deletion, error) {
@@ -197,8 +203,8 @@ func TestDeletionRemovesOnlyTheJobsFiles(t *testing.T) {
 			if left := listFiles(store); !slices.Equal(left, x.left) || (d.Kept == "") != (x.kept == "") || !strings.Contains(d.Kept, x.kept) {
 				t.Errorf("%s: %v leaves %q; want %q, kept %q", name, d, left, x.left, x.kept)
 			}
-			if _, err := os.Stat(store); len(x.left) == 0 && (err == nil || d.Bytes != 15) {
-				t.Errorf("%s: %v, and the folder: %v; want 15 bytes and no folder", name, d, err)
+			if _, err := os.Stat(store); len(x.left) == 0 && (err == nil || d.Bytes != 34) {
+				t.Errorf("%s: %v, and the folder: %v; want 34 bytes and no folder", name, d, err)
 			}
 		}
 	})
@@ -339,7 +345,7 @@ func TestDeletionWaitsForLastLines(t *testing.T) {
 		written := make(chan struct{})
 		time.AfterFunc(time.Second, func() {
 			defer close(written)
-			writeStored(t, filepath.Join(c.stores, id, "logs/w.jsonl"), nil)
+			writeLog(t, id, filepath.Join(c.stores, id))
 		})
 		c.mustDelete(id)
 		if <-written; len(listFiles(c.stores)) > 0 {

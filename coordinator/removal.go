@@ -15,7 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/kept"
-	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/removal"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
@@ -32,7 +32,7 @@ type storeRemoval struct {
 	kept string       // why all files stay; empty: those of the jobs are removed
 	heir *claim.Claim // replaces the claim of a store that stays, or nil
 
-	files           []checkpoints.Info // to remove, without the claim
+	files           []checkpoints.Info // in the order of their removal, without the claim
 	left            []*rpcpb.LeftFile  // the other files
 	keepsCheckpoint bool               // one of the other files is a checkpoint
 
@@ -47,8 +47,7 @@ func (c *Coordinator) locateStore(url string) place.Place {
 }
 
 // planStores decides about the stores of the jobs that are deleted. others are the jobs that stay.
-// ahead is the result of measureStoreClock.
-func (c *Coordinator) planStores(ctx context.Context, jobs, others []*logpb.Job, ahead time.Duration) (removals []*storeRemoval) {
+func (c *Coordinator) planStores(ctx context.Context, jobs, others []*logpb.Job) (removals []*storeRemoval) {
 	byPlace := map[place.Place]*storeRemoval{}
 	for _, j := range jobs {
 		p := c.locateStore(j.Demand.Store)
@@ -75,7 +74,7 @@ func (c *Coordinator) planStores(ctx context.Context, jobs, others []*logpb.Job,
 	reads.SetLimit(filesAtOnce)
 	for _, r := range removals {
 		reads.Go(func() error {
-			if r.err = c.planStore(ctx, r, users[r.place], ahead); r.err != nil {
+			if r.err = c.planStore(ctx, r, users[r.place]); r.err != nil {
 				r.err = fmt.Errorf("job %s: store %s: %w", r.jobs[0].Id, r.place, r.err)
 			}
 			// A worker looks for a checkpoint in the place that a job names, and below it.
@@ -103,7 +102,7 @@ func listNeeded(j *logpb.Job) (urls []string) {
 }
 
 // planStore reads a store and decides about it. users are the remaining jobs that name it.
-func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*logpb.Job, ahead time.Duration) error {
+func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*logpb.Job) error {
 	if !c.managesStore(r.place) {
 		r.kept = "it is not below the coordinators' --stores"
 		return nil
@@ -120,31 +119,46 @@ func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*l
 	} else if unclaimed != nil && !checkpoints.IsDamage(unclaimed) {
 		return unclaimed
 	}
-	content := storeContent{deleted: held.Deleted}
-	if content.files, err = store.List(ctx, ""); err != nil {
-		return err
-	}
-	content.files = slices.DeleteFunc(content.files, func(f checkpoints.Info) bool { return f.Name == claim.FileName || kept.IsMark(f.Name) })
 	if r.marks, err = kept.Read(ctx, store); err != nil {
 		return err
 	}
-	if content.lists, err = written.Read(ctx, store); errors.Is(err, checkpoints.ErrCorrupt) {
+	content, err := removal.Read(ctx, store, held.Deleted, r.describeJobs())
+	if errors.Is(err, checkpoints.ErrCorrupt) {
 		r.kept = "a list of its files is damaged: " + err.Error()
 		return nil
 	} else if err != nil {
 		return err
 	}
-	for _, j := range r.jobs {
-		content.deleted = slices.DeleteFunc(content.deleted, func(d claim.Deleted) bool { return d.Job == j.Id })
-		content.addJob(j, j.Id == r.place.Base(), ahead)
-	}
-	r.lastWrite = content.findLastWrite()
-	r.decide(&content, held, users)
+	r.lastWrite = content.FindLastWrite()
+	r.decide(content, held, users)
 	return nil
 }
 
+func (r *storeRemoval) describeJobs() (jobs []removal.Job) {
+	for _, j := range r.jobs {
+		described := removal.Job{
+			ID: j.Id, Submitted: time.UnixMilli(j.SubmittedMs), Ended: time.UnixMilli(j.EndedMs),
+			IsNewStore: j.Id == r.place.Base(), HasTrained: len(j.Generations) > 0,
+		}
+		for _, c := range state.ListCheckpoints(j) {
+			described.Checkpoints = append(described.Checkpoints, c.Directory)
+		}
+		jobs = append(jobs, described)
+	}
+	return jobs
+}
+
+// sortFiles divides the files of a store that does not stay as a whole.
+func (r *storeRemoval) sortFiles(content *removal.Content) {
+	var left []removal.Left
+	r.files, left, r.keepsCheckpoint = content.SortFiles()
+	for _, f := range left {
+		r.left = append(r.left, &rpcpb.LeftFile{Name: strings.ToValidUTF8(f.Name, "?"), Reason: f.Reason})
+	}
+}
+
 // decide chooses the files that are removed. held is zero if the store has no claim.
-func (r *storeRemoval) decide(content *storeContent, held claim.Claim, users []*logpb.Job) {
+func (r *storeRemoval) decide(content *removal.Content, held claim.Claim, users []*logpb.Job) {
 	holder := slices.IndexFunc(r.jobs, func(j *logpb.Job) bool { return j.Id == held.Job && j.Owner == held.Owner })
 	// Another person's job that was refused this store has nothing in it.
 	users = slices.DeleteFunc(users, func(j *logpb.Job) bool {
@@ -162,15 +176,15 @@ func (r *storeRemoval) decide(content *storeContent, held claim.Claim, users []*
 	case held.Job == "" && !r.hasWritten(content):
 		r.kept = "it has no " + claim.FileName + ", and may have files of another job"
 	default:
-		if r.kept = content.findContinuation(); r.kept == "" {
-			r.files, r.left, r.keepsCheckpoint = content.sortFiles()
+		if r.kept = content.FindContinuation(); r.kept == "" {
+			r.sortFiles(content)
 		}
 	}
 	// The claim remembers the deleted jobs, so that their files go with the last job of the store.
 	for _, j := range users {
 		if held.Job != "" && j.Owner == held.Owner && (holder >= 0 || j.Id == held.Job) {
 			r.heir = &claim.Claim{Holder: held.Holder, Job: j.Id, Ancestors: held.Ancestors}
-			r.heir.Deleted = content.deleted[max(0, len(content.deleted)-claim.MaxDeleted):]
+			r.heir.Deleted = content.Deleted[max(0, len(content.Deleted)-claim.MaxDeleted):]
 		}
 	}
 }
@@ -195,10 +209,10 @@ func (c *Coordinator) managesStore(p place.Place) bool {
 
 // hasWritten reports whether a store without a claim, as earlier versions left it, is that of the
 // deleted jobs: it was new for one of them or has its list, or they know each checkpoint in it.
-func (r *storeRemoval) hasWritten(content *storeContent) bool {
+func (r *storeRemoval) hasWritten(content *removal.Content) bool {
 	listed, trained := map[string]bool{}, false
 	for _, j := range r.jobs {
-		if j.Id == r.place.Base() || content.lists.HasJob(j.Id) {
+		if j.Id == r.place.Base() || content.Lists.HasJob(j.Id) {
 			return true
 		}
 		for _, c := range state.ListCheckpoints(j) {
@@ -206,8 +220,8 @@ func (r *storeRemoval) hasWritten(content *storeContent) bool {
 		}
 		trained = trained || len(j.Generations) > 0 || len(listed) > 0
 	}
-	return !slices.ContainsFunc(content.files, func(f checkpoints.Info) bool {
-		return !trained && isOwnName(f.Name) || isManifest(f) && !listed[path.Dir(f.Name)]
+	return !slices.ContainsFunc(content.Files, func(f checkpoints.Info) bool {
+		return !trained && removal.IsOwnName(f.Name) || removal.IsManifest(f.Name) && !listed[path.Dir(f.Name)]
 	})
 }
 
@@ -232,7 +246,6 @@ func (l *leadership) removeStore(ctx context.Context, r *storeRemoval) error {
 	// Through the store of all stores, the emptied folders go too.
 	root := place.Of(l.c.cfg.Stores)
 	prefix := strings.TrimPrefix(r.place.String()[len(root.String()):], "/") + "/"
-	slices.SortStableFunc(r.files, func(a, b checkpoints.Info) int { return rankRemoval(a) - rankRemoval(b) })
 	var names []string
 	for _, f := range r.files {
 		names = append(names, prefix+f.Name)

@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
+	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
@@ -34,17 +36,30 @@ func writeAs(t *testing.T, id, store string, names ...string) {
 	}
 }
 
+// writeOrigin gives an existing origin the number of its run, and a time long before the job.
+func writeOrigin(t *testing.T, name string, run int) {
+	if _, err := os.Stat(name); err == nil {
+		text, err := checkpoints.Origin{Run: run}.Encode()
+		writeStored(t, name, text)
+		wantAnswer(t, errors.Join(err, os.Chtimes(name, time.Time{}, time.Unix(1, 0))), "")
+	}
+}
+
 // TestWhatStaysInAStore lets others write into a job's store before, while and after the job
 // exists, and deletes the job. The job lists its files, or is of an earlier version.
 func TestWhatStaysInAStore(t *testing.T) {
 	const (
-		curve, otherCurve = "metrics/events.out.tfevents.0000000001.generation-000001.step-1", "metrics/events.out.tfevents.0000000002.generation-000001.step-9"
-		model, other      = storedStep + "/manifest.json", "step-00000900-00112233/manifest.json"
+		curve, otherCurve = "metrics/events.out.tfevents.0946684900.generation-000001.step-1", "metrics/events.out.tfevents.0000000002.generation-000001.step-9"
+		model, origin     = storedStep + "/manifest.json", storedStep + "/origin.json"
 		constants         = "constants/00112233445566778899aabbccddeeff.safetensors"
 		parts, repair     = "parts/0011223344556677.json.gz", "parts/0011223344556677-12.size"
 	)
+	state := checkpoints.Start(1, []checkpoints.Tensor{{Name: "w", Shape: []int{1}, Data: []float32{1}}})
+	state.Step = 900
+	otherDir := checkpoints.Dir(state.Step, state.Digest())
+	other, laterOrigin := otherDir+"/manifest.json", otherDir+"/origin.json"
 	needed := []string{curve, constants, parts, repair} // by any checkpoint that stays
-	own := []string{model, curve, constants, parts, repair, "logs/w.jsonl", "outputs/report.txt"}
+	own := []string{model, origin, curve, constants, parts, repair, "logs/w.jsonl", "outputs/report.txt"}
 	type files struct {
 		by    string
 		names []string
@@ -65,7 +80,7 @@ func TestWhatStaysInAStore(t *testing.T) {
 		"an earlier, no list": {before: files{"", []string{other, otherCurve}}, left: needed},
 		"a copied checkpoint": {during: files{"", []string{other}}, left: needed, onlyListed: true},
 		"a later run":         {after: files{"job-local", []string{"logs/w1.jsonl"}}, kept: "job-local"},
-		"a later checkpoint":  {after: files{"", []string{other}}, kept: "step-00000900"},
+		"a later checkpoint":  {after: files{"", []string{other, laterOrigin}}, kept: "step-00000900"},
 		"a damaged list":      {during: files{"", []string{"written/list-AAAAAAAAAAAAAAAAAAAAAAAAAA.json"}}, kept: "damaged"},
 	} {
 		for _, lists := range []bool{true, false} {
@@ -75,19 +90,33 @@ func TestWhatStaysInAStore(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", lists ", lists), func(t *testing.T) {
 				testDeletion(t, 1, 0, func(t *testing.T, c *storesCluster) {
 					store := filepath.Join(c.stores, "run")
-					writeAs(t, x.before.by, store, x.before.names...)
-					<-time.After(10 * time.Second)
+					writeOthers := func(f files) {
+						writeAs(t, f.by, store, f.names...)
+						if slices.Contains(f.names, other) { // its manifest records the time
+							whole := mem.New()
+							_, err := checkpoints.Write(t.Context(), whole, "", state, []byte("{}"), checkpoints.Manifest{Volatile: checkpoints.Volatile{Time: time.Now()}})
+							wantAnswer(t, err, "")
+							writeStored(t, filepath.Join(store, other), whole.Bytes(other))
+						}
+					}
+					writeOthers(x.before)
+					<-time.After(time.Until(written.TimeOfCurve(curve)))
 					id := c.queueJob(c.ada, "", "", func(s *job.Spec) { s.How.Store = store })
 					writeStored(t, filepath.Join(store, claim.FileName), fmt.Appendf(nil, `{"owner": "ada", "job": %q}`, id))
 					writeAs(t, map[bool]string{true: id}[lists], store, own...)
-					writeAs(t, x.during.by, store, x.during.names...)
+					writeLog(t, id, store)
+					writeOthers(x.during)
 					c.controlJob(id, rpcpb.JobAction_JOB_ACTION_CANCEL)
 					<-time.After(10 * time.Second)
-					writeAs(t, x.after.by, store, x.after.names...)
+					writeOthers(x.after)
+					writeOrigin(t, filepath.Join(store, origin), 2)
+					writeOrigin(t, filepath.Join(store, laterOrigin), 3)
 
 					want := slices.Concat(x.before.names, x.during.names, x.after.names, x.left)
 					if x.kept != "" {
 						want = append(want, own...)
+					} else if !lists && !slices.Contains(want, "outputs/report.txt") {
+						want = append(want, "outputs/report.txt") // only a list shows whose it is
 					}
 					d := c.mustDelete(id)[0].Store
 					left := slices.DeleteFunc(listFiles(store), func(name string) bool { return name == claim.FileName || written.IsList(name) })
