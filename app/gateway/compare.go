@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -57,26 +56,16 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 	} else {
 		v.Asked, v.Rows = strings.Join(ids, " "), compareJobs(v.Jobs)
 	}
-	byName := map[string][]api.Curve{}
-	for i, j := range v.Jobs {
+	var runs []DrawnRun
+	for _, j := range v.Jobs {
 		got, err := s.GetCurve(r.Context(), j.ID)
 		if err != nil {
 			return err
 		}
-		for _, c := range orderCurves(g.readCurves(r.Context(), got, drawnPoints, addMetric)) {
-			if byName[c.Name] == nil { // the place of a curve decides its colour
-				byName[c.Name] = slices.Repeat([]api.Curve{{Name: c.Name, Steps: []int64{}, Values: []float64{}}}, len(v.Jobs))
-			}
-			byName[c.Name][i] = c
-		}
+		label := cmp.Or(sweep.ChosenKey(j.Key), j.Name) + " " + j.ID
+		runs = append(runs, DrawnRun{label, g.readCurves(r.Context(), got, drawnPoints, addMetric)})
 	}
-	steps := spanSteps(slices.Concat(slices.Collect(maps.Values(byName))...))
-	for _, name := range slices.SortedFunc(maps.Keys(byName), compareNames) {
-		v.Plots = append(v.Plots, newPlot(name, name == "loss", byName[name], steps, nil))
-		for i, c := range byName[name] {
-			v.Data.Curves = append(v.Data.Curves, namedCurve{c, cmp.Or(sweep.ChosenKey(v.Jobs[i].Key), v.Jobs[i].Name) + " " + v.Jobs[i].ID})
-		}
-	}
+	v.Plots, v.Data = overlayCurves(runs)
 	kind, _ := commonKind(v.Jobs)
 	kind.titlePlots(v.Plots)
 	kind.orderPlots(v.Plots)
