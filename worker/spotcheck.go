@@ -17,10 +17,10 @@ import (
 )
 
 // A program may read a file in a late step, or through a native library, and no comparison at its
-// loading sees that. If the file differs between workers, each computes its own shards wrongly or
-// rightly, and all still hold the same state. So in some steps all members first compute one and the
-// same shard, and compare the results. That costs the time of one shard, and leaves the step as it
-// is. how.verify is no substitute: it computes all shards twice, on a slower way.
+// loading sees that. If the file differs between workers, some shards get wrong gradients, and all
+// members still hold the same state. So in some steps they first compute the same shard, and
+// compare the results. That costs the time of one shard, and leaves the step as it is.
+// how.verify is no substitute: it computes all shards twice, on a slower way.
 //
 // A difference that stays fails the job. A majority would not say which file is the right one, and
 // the steps since the last agreement may be wrong already. Their checkpoints get a mark, so that no

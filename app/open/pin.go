@@ -30,7 +30,7 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	starter := Starter{Opener: o, JobOptions: JobOptions{files: r.Files, lacksFirstEpoch: r.LacksFirstEpoch}}
 	m, from, err := starter.OpenAtStart(ctx, &spec, newStartRequest(r), &notes)
 	if m == nil && objection.List(err) != nil && IsOutOfReach(err) {
-		return job.Pin{}, errors.New(err.Error()) // an objection to this worker must not end the job
+		return job.Pin{}, errors.New(err.Error()) // another worker may open the job
 	} else if m == nil {
 		return job.Pin{}, err
 	}

@@ -2,6 +2,7 @@ package project
 
 import (
 	"bytes"
+	"cmp"
 	"os"
 	"path"
 	"slices"
@@ -32,7 +33,7 @@ func (c *capture) completeIndex() {
 		}
 	}
 	for _, name := range l.Relative {
-		if name = c.nameFile(name); c.Compared[name] != "" || !isBelow(name, c.Directory) && c.Roles[name] != "" {
+		if name = c.nameFile(name); !isBelow(name, c.Directory) && cmp.Or(c.hashRecorded(name), c.Built[name]) != "" {
 			c.Relative = append(slices.Clip(c.Relative), name)
 		}
 	}

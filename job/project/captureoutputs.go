@@ -44,7 +44,7 @@ func (c *capture) dropOutputs() {
 	}
 }
 
-// addBuilt records what the loading has made.
+// addBuilt records what the loading has made, and the unstored files that it has only looked for.
 func (c *capture) addBuilt() {
 	l := c.loading
 	if l.KeepsBase {
@@ -52,7 +52,7 @@ func (c *capture) addBuilt() {
 	}
 	c.HasOutputs = c.HasOutputs || len(l.Written) > 0
 	c.ReadsBack = c.ReadsBack || l.ReadsBack
-	for _, name := range sortByCrowding(slices.AppendSeq(slices.Clip(l.Built), maps.Keys(l.Changed))) {
+	for _, name := range sortByCrowding(slices.AppendSeq(slices.Concat(l.Built, l.Examined), maps.Keys(l.Changed))) {
 		name = c.nameFile(name)
 		if len(c.Built) < MaxFiles && c.isNew(name) && !c.isHidden(name) && c.isNear(name) && isSmall(name) {
 			c.Built[name] = hashFile(name)

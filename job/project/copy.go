@@ -51,11 +51,11 @@ type Index struct {
 
 	Roles    map[string]Role   `json:"roles"`
 	Compared map[string]string `json:"compared,omitempty"` // SHA-256 of files that are not stored
-	// Built is Compared for the files that the loading has made. A worker may make others, but must
-	// not read those of an earlier job.
+	// Built is Compared for the files that the loading has made, or has found without reading
+	// them. A worker may make others, but must not read those of an earlier job or go without one.
 	Built      map[string]string  `json:"built,omitempty"`
-	HasOutputs bool               `json:"has_outputs,omitempty"` // the loading has written any file
-	ReadsBack  bool               `json:"reads_back,omitempty"`  // it has also used or removed one of them
+	HasOutputs bool               `json:"has_outputs,omitempty"` // the loading wrote a file
+	ReadsBack  bool               `json:"reads_back,omitempty"`  // and used or removed it
 	Relative   []string           `json:"relative,omitempty"`    // files that were named from Directory
 	Packages   map[string]Package `json:"packages,omitempty"`    // by name
 	// Listings has the stored files of listed folders, in the order of the disk.

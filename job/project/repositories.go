@@ -67,7 +67,8 @@ func (r *repositories) readIndex(top string) (names []string, _ error) {
 		name = path.Join(top, name)
 		names = append(names, name)
 		r.blobs[name] = fields[2]
-		if tag := fields[0]; tag == "S" || tag != strings.ToUpper(tag) { // skip-worktree, or assume-unchanged
+		// The tags of skip-worktree and assume-unchanged are S and the lower-case ones.
+		if tag := fields[0]; tag == "S" || tag != strings.ToUpper(tag) {
 			r.withheld[name] = true
 		}
 	}

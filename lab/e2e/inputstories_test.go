@@ -215,7 +215,8 @@ func (s *story) judgeRefusal(text string, v verdict, directory string) {
 	}
 }
 
-// mayBeRefused is false for a tracked input, and for its cache unless that ignores edits.
+// mayBeRefused is false for a tracked input and its cache. The exception is a cache that ignores
+// edits, since a loading that finds it may never touch the input.
 func (s *story) mayBeRefused(name string, v verdict, directory string) bool {
 	differs := func(f *storyFile) bool {
 		folder := directory
@@ -226,10 +227,10 @@ func (s *story) mayBeRefused(name string, v verdict, directory string) bool {
 		return err != nil || string(found) != readFile(s.T, filepath.Join(v.snapshot, f.Name))
 	}
 	return slices.ContainsFunc(s.Files, func(f *storyFile) bool {
-		if f.Cache != nil && f.Cache.Name == name {
-			return differs(f.Cache) && (f.Git != "tracked" || f.Cache.Rule == "existence")
+		if f.Git == "tracked" && (f.Cache == nil || f.Cache.Rule == "time") {
+			return false
 		}
-		return f.Name == name && f.Git != "tracked" && differs(f)
+		return f.Name == name && differs(f) || f.Cache != nil && f.Cache.Name == name && differs(f.Cache)
 	})
 }
 
@@ -282,7 +283,8 @@ func (s *story) submitJobs() {
 	for shift, key := range keys {
 		if refusal := s.awaitEnd(key, nil); refusal != "" {
 			s.judgeRefusal(refusal, v, directory)
-			_, _ = s.runIn("/", append([]string{program, "job", "cancel", key}, s.client.flags...)...) // it may have failed
+			cancel := append([]string{program, "job", "cancel", key}, s.client.flags...)
+			_, _ = s.runIn("/", cancel...) // it may have failed already
 		} else {
 			s.judgeWeights(s.getJob(key).Store(), v, float32(shift))
 		}
@@ -323,13 +325,18 @@ func (s *story) killInStep(machine string, variables []string, key string) {
 // awaitEnd returns why no worker trains a job, or "" if it has succeeded or isDone, which may be
 // nil, returns true.
 func (s *story) awaitEnd(key string, isDone func() bool) (refusal string) {
-	noError(s.T, local.Poll(s.Context(), limit, "the job has ended", func(context.Context) (bool, error) {
+	var reason string
+	err := local.Poll(s.Context(), limit, "the job has ended", func(context.Context) (bool, error) {
 		j := s.getJob(key)
-		if j.State == "failed" || strings.Contains(j.Reason, "no worker can train") {
+		if j.State == "failed" || storyInputs.MatchString(j.Reason) {
 			refusal = j.Reason
 		}
+		reason = j.Reason
 		return refusal != "" || j.State == "succeeded" || isDone != nil && isDone(), nil
-	}))
+	})
+	if err != nil {
+		s.Fatalf("%v: %s", err, reason)
+	}
 	return refusal
 }
 

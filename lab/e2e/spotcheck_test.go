@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -50,8 +52,8 @@ func TestWorkersThatDisagreeFailTheJob(t *testing.T) {
 	}
 	s.run(submit("anyway", "--resume=first", "--set=what.program.waive=[unconfirmed-steps]")...)
 	s.run(submit("repaired", "--resume", mustGlob(t, store+"/step-00000100-*")[0])...)
-	s.run(submit("calm")...)
-	s.expectTexts(s.run(append([]string{"job", "show", "calm"}, d.flags...)...), "compared their gradients in 4 steps") // 1, 100, 200 and 250
+	s.run(submit("calm")...) // it compares the steps 1, 100, 200 and 250
+	s.expectTexts(s.run(append([]string{"job", "show", "calm"}, d.flags...)...), "compared their gradients in 4 steps")
 	if got, want := digestOf(t, d.showJob("repaired").Store()), digestOf(t, d.showJob("calm").Store()); got != want {
 		t.Errorf("the repaired job has the digest %s; want %s", got, want)
 	}
@@ -77,20 +79,27 @@ func TestWhichStepsAreCompared(t *testing.T) {
 func TestNewMemberIsComparedAtOnce(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	const killsItsWorker = `
-import os
+	const waits = `
+import os, socket
 plain = gradient
 def gradient(params, batch, step, config):
-    if step == 30 and os.path.exists("worker.pid"):
-        os.kill(int(open("worker.pid").read()), 9)
+    if step == 30 and os.path.exists("port.txt"):
+        socket.create_connection(("127.0.0.1", int(open("port.txt").read()))).recv(1)
     return plain(params, batch, step, config)`
-	file := writeProgram(t, latePhase+killsItsWorker, "steps: 90", "workers: {min: 2}")
+	file := writeProgram(t, latePhase+waits, "steps: 90", "workers: {min: 2}")
 	d, willing := startForPrograms(t)
 	willing.startIn("steady", "2")
 	lost := willing.startIn("lost", "2")
-	noError(t, os.WriteFile(lost.cmd.Dir+"/worker.pid", fmt.Append(nil, lost.cmd.Process.Pid), 0o644))
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	noError(t, err)
+	defer listener.Close()
+	noError(t, listener.SetDeadline(time.Now().Add(limit)))
+	noError(t, os.WriteFile(lost.cmd.Dir+"/port.txt", fmt.Append(nil, listener.Addr().(*net.TCPAddr).Port), 0o644))
 	mustRun(t, append([]string{"job", "submit", file, "--key=study", "--set=what.program.config.from=10"}, d.flags...)...)
-	<-lost.done
+	held, err := listener.Accept()
+	noError(t, err)
+	defer held.Close()
+	noError(t, lost.cmd.Process.Kill())
 	willing.startIn("outdated", "7")
 	(&study{T: t}).expectRefusal(append([]string{"job", "watch", "study"}, d.flags...), "outdated", "steady", "at step 31", "have made no step together")
 }

@@ -35,7 +35,6 @@ class Index(TypedDict, total=False):
     roles: dict[str, str]
     compared: dict[str, str]
     built: dict[str, str]
-    has_outputs: bool
     relative: list[str]
     packages: dict[str, Package]
     landmarks: list[str]

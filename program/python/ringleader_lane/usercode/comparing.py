@@ -75,20 +75,26 @@ def compare_unstored(imported: Iterable[str]) -> None:
             for live in used.intersection(lives):
                 if live not in outputs or not (is_built or stored.request["finds_outputs"]):
                     object_to_content(live)
-            if used.isdisjoint(lives) and not is_built and is_missed(recorded, lives):
-                reason = "the program has read this file at its submission, and lacks it here"
+            if used.isdisjoint(lives) and is_missed(recorded, lives, is_built):
+                reason = "the program had this file at its submission, and lacks it here"
                 object_to(stored.name_objection(recorded), reason, STORE_FILE)
     raise_objections()
 
 
-def is_missed(recorded: str, lives: list[str]) -> bool:
+def is_missed(recorded: str, lives: list[str], is_built: bool) -> bool:
     """Tells whether the loading has gone without a file because it is not there.
 
-    A file from the submitter's working directory has two places. If the submitter has built a
-    cache, a worker may skip the file although it is in the place where the program would look.
+    A file from the submitter's working directory has two places, and only one of them matters.
     """
     if recorded.endswith(UNNEEDED_FILES) or os.path.dirname(recorded).endswith(UNNEEDED_FOLDERS):
         return False
-    is_relative = recorded in stored.index.get("relative", ())
-    combine = all if stored.index.get("has_outputs") and not is_relative else any
-    return combine(not os.path.exists(live) for live in lives)
+    missing = [live for live in lives if not os.path.exists(live)]
+    return any(map(was_sought, missing)) or (missing == lives and not is_built)
+
+
+def was_sought(missing: str) -> bool:
+    """Also counts a look for a missing folder above the file, and into the one that is there."""
+    folder = os.path.dirname(missing)
+    if missing in accesses.examined or folder in accesses.listed:
+        return True
+    return not os.path.exists(folder) and was_sought(folder)

@@ -143,6 +143,8 @@ def wrap_listing(plain: Function, present: Callable[[str, list[str]], object]) -
 def needs_redirection() -> bool:
     """Is false if the import hooks are enough, because the job has only unchanged code."""
     roles = set(stored.roles.values())
+    if not all(path.endswith(".py") for path in stored.compared):
+        return True  # comparing.py must know where the program has looked for these
     if roles == {"main"} and not os.path.isdir(os.path.dirname(stored.index["main"])):
         return False
     if roles - {*CODE_ROLES, "marker"}:
