@@ -110,7 +110,7 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	return d, json.NewEncoder(d.requests).Encode(map[string]any{
 		"file": p.File, "source": p.Source, "config": p.Config, "script": p.Script, "project": p.Project,
 		"nproc": p.Processes, "waive": append([]string{}, p.TrainerWaivers().List()...), "resumes": o.Resumes,
-		"corrections": p.Corrections, "module": p.Module,
+		"corrections": p.Corrections, "module": p.Module, "objection_waivers": append([]string{}, p.ObjectionWaivers()...),
 	})
 }
 

@@ -56,6 +56,7 @@ const (
 	EarlyChange    Kind = "early-change"
 	HookStructure  Kind = "hook-structure"
 	HookCheckpoint Kind = "hook-checkpoint"
+	SummedTotal    Kind = "summed-total"
 	LostOutputs    Kind = "lost-outputs"
 )
 
@@ -96,7 +97,7 @@ var kinds = []Kind{
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,
-	EarlyChange, HookStructure, HookCheckpoint, LostOutputs,
+	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, LostOutputs,
 
 	LateImpressions, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
 }

@@ -56,7 +56,7 @@ type Index struct {
 	Built      map[string]string  `json:"built,omitempty"`
 	HasOutputs bool               `json:"has_outputs,omitempty"` // the loading wrote a file
 	ReadsBack  bool               `json:"reads_back,omitempty"`  // and used or removed it
-	Relative   []string           `json:"relative,omitempty"`    // files that were named from Directory
+	Relative   []string           `json:"relative,omitempty"`    // files named from Directory
 	Packages   map[string]Package `json:"packages,omitempty"`    // by name
 	// Listings has the stored files of listed folders, in the order of the disk.
 	Listings map[string][]string `json:"listings,omitempty"`

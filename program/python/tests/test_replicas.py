@@ -89,7 +89,31 @@ def test_a_metric_that_is_averaged_over_the_processes() -> None:
     assert run.weights.keys() == plain.weights.keys()
     assert all((x == plain.weights[name]).all() for name, x in run.weights.items())
     assert run.numbers["val_loss"] == plain.numbers["val_loss"]
-    assert "a total is 2 times too large" in run.notes
+    assert "times too large" not in run.notes
+
+
+@pytest.mark.parametrize(
+    ("use", "is_total"),
+    [
+        ("self.log('accuracy', hits / len(data))", True),
+        ("self.log('hits', hits)", True),
+        ("all_reduce(seen); self.log('accuracy', hits.item() / seen.item())", False),
+        ("hits /= self.size; self.log('hits', hits)", False),
+        ("self.log('hits', hits.div(int(os.environ['WORLD_SIZE'])))", False),
+    ],
+)
+def test_a_total_of_a_validation_gets_an_objection(use: str, is_total: bool) -> None:
+    source = write_module("1").replace(
+        "\nimport os\n",
+        f"""
+        hits, seen = torch.tensor(3.0), torch.tensor(5.0)
+        all_reduce(torch.ones(1), torch.distributed.ReduceOp.MAX)
+        all_reduce(hits)
+        {use}
+import os
+""",
+    )
+    assert ("summed-total" in Run(source, **TWO).notes) == is_total
 
 
 def test_a_loss_that_depends_on_such_a_mean_gets_an_objection() -> None:

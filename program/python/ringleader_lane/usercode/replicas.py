@@ -55,6 +55,11 @@ STAND_INS: dict[str, Callable[[int, Given], object]] = {
 }
 
 
+def is_summing(signature: inspect.Signature, *arguments: object, **keywords: object) -> bool:
+    total = torch.distributed.ReduceOp.SUM
+    return bool(signature.bind(*arguments, **keywords).arguments.get("op", total) == total)
+
+
 def call_alone(
     name: str, signature: inspect.Signature, size: int, *arguments: object, **keywords: object
 ) -> object:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from ..core.corrections import WORLD_SIZE, needs_correction
 from ..core.libraries import LIGHTNING
 from ..core.messages import SiteNote
+from ..core.objections import add_objection
 from ..core.patching import identify, rebind_functions, replace_attributes
 from ..core.versions import read_minor
 from .ownership import (
@@ -33,6 +34,7 @@ from .ownership import (
     read_variables,
 )
 from .shown import is_only_shown, may_catch_error
+from .totals import is_divided
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -102,7 +104,6 @@ class World:
     remembered: ClassVar[int] = 0
     asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
     ranks: ClassVar[set[str]] = set()  # the lines that have read the rank
-    sums: ClassVar[set[str]] = set()  # the lines that have reduced while size was hidden
     # The calls that have asked for other processes, by stack: a file to name, or "" for none.
     sites: ClassVar[dict[str, str]] = {}
     settled: ClassVar[set[str]] = set()  # the stacks that the preflight measures or names
@@ -221,13 +222,14 @@ def answer_without_group(name: str) -> None:
             return 0
         if name in GROUPLESS:
             return size if name == "get_world_size" else None
-        from .replicas import call_alone
+        from .replicas import call_alone, is_summing
 
+        signature = inspect.signature(plain)
         if World.size:
             World.sites[find_site().stack] = line.origin.describe()
-        elif name in SUMS:
-            World.sums.add(line.describe())
-        return call_alone(name, inspect.signature(plain), size, *arguments, **keywords)
+        elif name in SUMS and is_summing(signature, *arguments, **keywords):
+            object_to_total(line, size)
+        return call_alone(name, signature, size, *arguments, **keywords)
 
     @functools.wraps(plain)
     def call(*arguments: object, **keywords: object) -> object:
@@ -369,6 +371,9 @@ def watch_variables() -> None:
             if is_missing(environment, name) and not is_removed and answers_size(line, name):
                 World.has_answered = True
                 return str(World.size)
+            has_default = sys._getframe(1).f_globals.get("__name__") in RELAYS
+            if World.has_answered and not has_default and is_missing(environment, name):
+                return str(World.remembered)  # a validation, or the code after the training
             record_read(line, name, f"the variable {name}")
         elif name in RANK_VARIABLES and not is_compiling():
             # Installed packages read these to choose a device, or to find out who logs.
@@ -394,11 +399,17 @@ def explain_site(file: str, processes: int) -> str:
     )
 
 
-def explain_sum(line: str, processes: int) -> str:
-    return (
-        f"trainer reduces in {line}, where each of its {processes} processes has all examples; a "
-        f"mean or a ratio of two sums is right, and a total is {processes} times too large"
-    )
+def object_to_total(line: SourceLine, processes: int) -> None:
+    if not is_divided(line, processes):
+        add_objection(
+            "summed-total",
+            "trainer",
+            f"trainer sums over its processes in {line.describe()}, where each has all examples, "
+            f"so the total is {processes} times too large",
+            "guard that line with torch.distributed.is_initialized(), or log with sync_dist or "
+            "torchmetrics. If you divide it by the number of processes or by another such sum, "
+            "it is right",
+        )
 
 
 def explain_read(what: str, processes: int) -> str:
@@ -451,7 +462,6 @@ def take_notes(processes: int) -> list[str]:
         "DistributedSampler"
         for line in sorted(World.ranks)
     ]
-    notes += [explain_sum(line, processes) for line in sorted(World.sums)]
     new = [text for text in World.notes + notes * (processes > 1) if text not in World.told]
     World.told.update(new)
     return new
