@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/app/divergence"
 	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/objection"
@@ -76,7 +77,7 @@ func (s *Submitter) AwaitOpening(ctx context.Context, submitted *Submitted) erro
 	case err == nil && j.State == rpcpb.JobState_JOB_STATE_CANCELLED:
 		return fmt.Errorf("job %s was cancelled before a worker opened it", j.Id)
 	case err == nil:
-		return submitted.ExplainEnd(j, fmt.Errorf("job %s failed: %s", j.Id, j.Reason))
+		return submitted.ExplainEnd(j, fmt.Errorf("job %s failed: %s", j.Id, divergence.AddAdvice(j.Reason, j.Spec, j.Id)))
 	case context.Cause(watching) != errNoWorker:
 		return exitcode.WithStatus(fmt.Errorf("job %s is submitted, and the worker's answer is unknown: %w", j.Id, err))
 	}
@@ -116,7 +117,7 @@ func (s *Submitted) ExplainEnd(ended *rpcpb.JobInfo, err error) error {
 		return fmt.Errorf("job %s failed: %w", ended.Id, raised) // its reason may have been cut off
 	}
 	if s.unchecked && isUnopened(ended) {
-		err = exitcode.With(exitcode.Input, fmt.Errorf("%w; `ringleader job logs %s` shows what the worker has logged", err, ended.Id))
+		err = exitcode.With(exitcode.Input, err)
 	}
 	if s.project != nil {
 		if note := s.project.ExplainFailure(ended.Reason); note != "" {

@@ -98,7 +98,8 @@ func jobSet() *cobra.Command {
 		Long: `
 The fields are how.queue, how.where, how.priority, how.preempt, how.time_limit,
 how.workers.min, how.workers.max, how.max_restarts, and how.checkpoint.keep, keep_every
-and keep_best. In what.program.waive, you can add and remove the names of objections.
+and keep_best. You can also set what.program.directory, and add and remove the names of
+objections in what.program.waive.
 
 A job that moves into a shared queue is shared. For that, an administrator can also change
 how.queue of a job that has ended.`,

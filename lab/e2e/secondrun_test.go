@@ -15,7 +15,7 @@ def dataset(config): return np.arange(8)
 def init(config): return {"w": np.zeros(1, np.float32)}
 def gradient(params, batch):
     miss = params["w"] - (float(os.environ["TARGET"]) if params["w"][0] else 1)
-    return float(miss[0] ** 2), {"w": miss}
+    return float(miss[0] ** 2), {"w": miss}, 1
 def evaluate(params, config, step): return {"miss": abs(step - 4)}
 `
 
