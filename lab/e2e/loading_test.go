@@ -174,7 +174,8 @@ def evaluate(params, config):
 	}
 }
 
-// The first loader has the file's old content. Workers must not train with two versions.
+// The first loader has the file's old content, which the job has not stored. Workers must not train
+// with the new one.
 func TestEditBetweenTheLoadings(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -184,10 +185,10 @@ with open(f"{HERE}/rate.txt") as file:
 if RATE == 0.1:
     os.system(f"echo 0.2 > {HERE}/rate.txt")`)
 	j.write("rate.txt", "0.1")
+	(&study{T: t}).expectRefusal([]string{"local", j.file, "--dir", t.TempDir(), "--workers=2"}, "objection file:rate.txt")
 	_, digest := j.train("--workers", "2")
-	j.expectLoads(3)
 	if _, expected := j.train(); digest != expected {
-		t.Errorf("digest %s, and %s with the edited file", digest, expected)
+		t.Errorf("the repeated command has the digest %s, and %s on one worker", digest, expected)
 	}
 }
 

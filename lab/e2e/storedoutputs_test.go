@@ -40,10 +40,8 @@ if not CACHE.exists() or CACHE.stat().st_mtime < SOURCE.stat().st_mtime:
 	s.expectNoText(export(), "has written") // the copy equals the disk
 
 	s.runShell("echo 30 > first.txt; touch -d 2001-01-01 cache.txt")
-	s.expectNoText(export(), "has written")
-	if info, err := os.Stat(cache); err != nil || info.ModTime().Year() > 2001 {
-		t.Errorf("the export has rebuilt the cache from its stored file (%v)", err)
-	}
+	s.expectTexts(export(), "has written ../cache.txt")
+	s.runShell("test first.txt -nt cache.txt") // so plain Python builds it again
 
 	noError(t, os.Remove(cache))
 	s.expectTexts(export(), "has written ../cache.txt")
