@@ -31,6 +31,23 @@ def machine() -> str:
     return f"{processor}, {cpus} CPUs, {sizes}; Linux {platform.release()}"
 
 
+def list_instructions() -> list[str]:
+    """Returns the processor's vector instructions that matter to matrix products."""
+    flags = Path("/proc/cpuinfo").read_text().split()
+    names = {
+        "avx2": "AVX2",
+        "avx512f": "AVX-512",
+        "avx512_bf16": "AVX-512 BF16",
+        "amx_bf16": "AMX",
+        "asimd": "NEON",
+    }
+    return [name for flag, name in names.items() if flag in flags]
+
+
+def describe_instructions() -> str:
+    return f"The processor has {', '.join(list_instructions()) or 'no known vector instructions'}."
+
+
 def describe_run(ringleader: str | Path) -> str:
     """Returns a sentence with the date, the machine, and the versions of both sides."""
     ours = subprocess.check_output([ringleader, "version"], text=True).split()[1]

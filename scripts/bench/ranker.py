@@ -7,9 +7,12 @@ It needs torch and a C++ compiler. Without --dry-run, the table goes to the manu
 
 import argparse
 import json
+import multiprocessing
+import os
 import re
 import statistics
 import tempfile
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +23,15 @@ import torch
 from random_shop import ACTIONS, CATEGORIES, NUMBERS, SHOWN, import_shop, run_ringleader, write_shop
 
 STEPS = 60  # of a round
-TITLES = ["own features", "parameters", "Ringleader, ms", "PyTorch, ms", "compiled, ms", "speed"]
+TITLES = ["own features", "parameters", "instructions"]
+TITLES += ["Ringleader, ms", "PyTorch, ms", "compiled, ms", "speed"]
+# PyTorch's libraries and Go's runtime read these when they start.
+ONLY_AVX2 = {
+    "ATEN_CPU_CAPABILITY": "avx2",
+    "MKL_ENABLE_INSTRUCTIONS": "AVX2",
+    "ONEDNN_MAX_CPU_ISA": "AVX2",
+    "GODEBUG": "cpu.avx512f=off",
+}
 
 
 def list_train_arguments(binary: Path, data: Path) -> list[str]:
@@ -41,7 +52,7 @@ def read_sizes(data: Path, report: dict[str, Any]) -> ranker_peer.Sizes:
     return ranker_peer.Sizes(
         items=meta["items"],
         vector=ranking["user_vectors"][0]["dim"],
-        interests=ranking["interests"],
+        interests=ranking["interests"] + 1,  # one more for new items
         surfaces=len(ranking["surfaces_vocabulary"]),
         actions=len(meta["positive"]),
         labels=len(ranking["labels_vocabulary"]),
@@ -60,9 +71,11 @@ def format_range(values: list[float], digits: int) -> str:
     return f"{median:.{digits}f} ({low:.{digits}f}-{high:.{digits}f})"
 
 
-def measure_row(binary: Path, data: Path, rounds: int) -> list[str]:
+def measure_row(binary: Path, data: Path, rounds: int, isa: str) -> list[str]:
     """Returns the cells behind a row's title. The three programs take turns."""
-    arguments = list_train_arguments(binary, data)
+    torch.set_num_threads(1)
+    allocator.keep_freed_memory()
+    arguments = list_train_arguments(binary, data) + ([f"--set=what.isa={isa}"] if isa else [])
     report = json.loads(run_ringleader(binary, *arguments))
     sizes = read_sizes(data, report)
     if (sizes.shown, sizes.past) != (SHOWN, ACTIONS):
@@ -78,7 +91,20 @@ def measure_row(binary: Path, data: Path, rounds: int) -> list[str]:
         times.append(seconds)
     medians = [f"{1000 * statistics.median(column):.1f}" for column in zip(*times, strict=True)]
     speeds = [min(theirs) / ours for ours, *theirs in times]
-    return [f"{report['parameters']:,}", *medians, format_range(speeds, 2)]
+    instructions = "AVX2 only" if isa else "all"
+    return [f"{report['parameters']:,}", instructions, *medians, format_range(speeds, 2)]
+
+
+def measure_table(binary: Path, shops: dict[str, Path], rounds: int) -> list[list[str]]:
+    """Measures with all instructions, and then with AVX2 only, each in a new process."""
+    rows = []
+    for isa in ["", "avx2"] if "AVX-512" in page.list_instructions() else [""]:
+        os.environ.update(ONLY_AVX2 if isa else {})
+        with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as child:
+            for title, data in shops.items():
+                rows.append([title, *child.submit(measure_row, binary, data, rounds, isa).result()])
+                print(page.format_row(rows[-1]), flush=True)
+    return rows
 
 
 def main() -> None:
@@ -89,20 +115,19 @@ def main() -> None:
     parser.add_argument("--dry-run", action="store_true", help="only print the table")
     options = parser.parse_args()
     binary = options.ringleader.resolve()
-    torch.set_num_threads(1)
-    allocator.keep_freed_memory()
-    rows = []
     print(page.format_table(TITLES, []), flush=True)
     with tempfile.TemporaryDirectory() as folder:
         write_shop(Path(folder))
-        for title in "none", f"{NUMBERS} numbers, {CATEGORIES} categories":
-            data = import_shop(binary, Path(folder), has_features=title != "none")
-            rows.append([title, *measure_row(binary, data, options.rounds)])
-            print(page.format_row(rows[-1]), flush=True)
+        shops = {
+            title: import_shop(binary, Path(folder), has_features=title != "none")
+            for title in ("none", f"{NUMBERS} numbers, {CATEGORIES} categories")
+        }
+        rows = measure_table(binary, shops, options.rounds)
     if not options.dry_run:
         timing = f"Medians of {options.rounds} rounds of {STEPS} steps, and the speed's range."
         table = page.format_table(TITLES, rows)
-        page.write(options.out, "ranker", f"{page.describe_run(binary)} {timing}\n\n{table}")
+        setting = f"{page.describe_run(binary)} {page.describe_instructions()}"
+        page.write(options.out, "ranker", f"{setting} {timing}\n\n{table}")
 
 
 if __name__ == "__main__":
