@@ -80,7 +80,11 @@ how:
   # device: cpu            # or cuda
 {{- end}}
 {{- if and (index .Functions "model") (not (or (index .Functions "optimizer") (index .Functions "trainer") (index .Functions "init")))}}
+{{- if eq .Device "cuda"}}
+  update: device           # host is slower, with the same weights, but needs less GPU memory
+{{- else}}
   # update: device         # on GPUs: faster, with the same weights, but needs more GPU memory
+{{- end}}
 {{- end}}
   # workers: {min: 1, max: {{.Shards}}}
   # queue: ads             # a queue of the cluster

@@ -112,6 +112,22 @@ func TestInitWritesAFastJob(t *testing.T) {
 	}
 }
 
+func TestInitUpdatesOnTheGPU(t *testing.T) {
+	const model = "def model(config): ...\n"
+	for _, c := range []struct{ source, device, want string }{
+		{model, "cuda", job.UpdateOnDevice},
+		{model, "cpu", ""},
+		{model + "def optimizer(model, config): ...\n", "cuda", ""},
+		{model + "def trainer(config): ...\n", "cuda", ""},
+		{"def init(config): ...\n", "cuda", ""},
+	} {
+		writeFiles(t, map[string]string{"train.py": c.source})
+		if text, _ := initJob(t, "train.py", "--device", c.device); parseJob(t, text).How.Update != c.want {
+			t.Errorf("%+v:\n%s", c, text)
+		}
+	}
+}
+
 func TestInitKeepsNames(t *testing.T) {
 	for _, name := range []string{"null", "true", "1e3", "a: b #c", `q"\`, "{x}", "übung", "~"} {
 		writeFiles(t, map[string]string{name + "/" + name + ".py": ""})

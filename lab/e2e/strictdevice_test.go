@@ -78,6 +78,24 @@ func TestUpdateOnDevice(t *testing.T) {
 	train("--set how.update=host --resume " + train("--stop-at 3"))
 }
 
+// TestFullGPUNamesTheUpdate: only a job that updates on its GPU is told to stop that.
+func TestFullGPUNamesTheUpdate(t *testing.T) {
+	t.Parallel()
+	device, job := writeStrictJob(t, `del optimizer
+plain_loss = loss
+def loss(model, batch, step):
+    if step == 2: raise torch.OutOfMemoryError("CUDA out of memory")
+    return plain_loss(model, batch, step)
+`)
+	for _, update := range []string{"device", "host"} {
+		_, stderr, err := runProgramWith(t, device.Environment, "local", job, "--dir", t.TempDir(), "--workers", "1",
+			"--set", "what.optimizer.name=adamw", "--set", "how.update="+update)
+		if err == nil || !strings.Contains(stderr, "lower what.examples_per_shard") || strings.Contains(stderr, "set how.update: host") != (update == "device") {
+			t.Errorf("how.update: %s: %v\n%s", update, err, stderr)
+		}
+	}
+}
+
 // TestStrictDeviceRefuses: a tensor of the host is moved. A write that misses the GPU fails.
 func TestStrictDeviceRefuses(t *testing.T) {
 	sample.Mark(t)

@@ -81,6 +81,21 @@ USE_LESS_MEMORY = "lower what.examples_per_shard, or --lanes of the worker"
 DO_NOT_EXIT = "the program must not end its process"
 
 
+class GPUMemory:
+    """What the job keeps on the GPU. The opening of the program sets it."""
+
+    has_moments = False  # how.update: device
+
+
+def advise_gpu_memory() -> str:
+    if not GPUMemory.has_moments:
+        return USE_LESS_MEMORY
+    return (
+        "set how.update: host, which frees up to 12 bytes for each parameter and gives the same "
+        f"weights, or {USE_LESS_MEMORY}"
+    )
+
+
 def lacks_memory(error: BaseException) -> bool:
     # PyTorch raises a RuntimeError, also if a GPU has no memory left.
     text = str(error).lower()

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from .errors import USE_LESS_MEMORY, Refused
+from .errors import Refused, advise_gpu_memory
 
 
 def is_gpu_broken() -> bool:
@@ -41,7 +41,7 @@ def refuse_shortage(function: str, device: str) -> Iterator[None]:
     if count_shortages(device) > before:
         raise Refused(
             f"{function} has run out of the GPU's memory and gone on, so its bits depend on the "
-            f"free memory; {USE_LESS_MEMORY}",
+            f"free memory; {advise_gpu_memory()}",
             function,
             local=True,
         )
