@@ -3,6 +3,7 @@ package synth
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
@@ -41,13 +42,61 @@ func (o *Options) writeRequests(dir string, m *dataset.Meta) (dataset.Meta, erro
 		Window: impressions.Window{StartMS: m.CutMS, CutMS: m.CutMS + (m.EvalEndMS()-m.CutMS)/2, UntilMS: m.EvalEndMS()},
 		Labels: []string{"click", "like"},
 	}
+	for i := range o.Numbers {
+		s.Numbers = append(s.Numbers, newColumn(numberName(i)))
+	}
+	for i := range o.Categories {
+		s.Categories = append(s.Categories, newColumn(categoryName(i)))
+	}
 	surfaces := s.Names.AddAll([]string{"home", "search"})
+	var values []int32
+	if o.Categories > 0 {
+		values = s.Names.AddAll(categoryValues)
+	}
 	return o.writeImpressions(dir, s, func(u int) (shown []impressions.Impression) {
 		for k := range o.Requests {
 			shown = append(shown, o.drawRequest(m, surfaces, u, k)...)
 		}
+		for i := range shown {
+			x, key := &shown[i], counter.Key(o.Seed, counter.Window, uint64(u), uint64(o.Requests+i))
+			for j := range o.Numbers {
+				x.Numbers = append(x.Numbers, drawNumber(key, j))
+			}
+			for j := range o.Categories {
+				x.Categories = append(x.Categories, values[drawCategory(key, o.Numbers+j)])
+			}
+		}
 		return shown
 	})
+}
+
+var categoryValues = []string{"red", "green", "blue", "grey"}
+
+func numberName(i int) string   { return fmt.Sprint("number", i) }
+func categoryName(i int) string { return fmt.Sprint("category", i) }
+
+func drawNumber(key uint64, i int) float32 { return float32(counter.Unit(key, uint64(i))) }
+func drawCategory(key uint64, i int) int {
+	return int(counter.At(key, uint64(i)) % uint64(len(categoryValues)))
+}
+
+func newColumn(name string) dataset.ArchiveColumn {
+	return dataset.ArchiveColumn{Feature: dataset.Feature{Name: name, InImpressions: true}}
+}
+
+// DrawFeatures returns the own features of a server's request, with a value for each candidate.
+func (o *Options) DrawFeatures(candidates int) map[string][]any {
+	features := map[string][]any{}
+	for i := range candidates {
+		key := counter.Key(o.Seed, counter.Window, uint64(o.Users), uint64(i))
+		for j := range o.Numbers {
+			features[numberName(j)] = append(features[numberName(j)], drawNumber(key, j))
+		}
+		for j := range o.Categories {
+			features[categoryName(j)] = append(features[categoryName(j)], categoryValues[drawCategory(key, o.Numbers+j)])
+		}
+	}
+	return features
 }
 
 // drawRequest draws request k of user u.

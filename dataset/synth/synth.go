@@ -27,7 +27,9 @@ type Options struct {
 	Ties     float64 // fraction of actions with the time of the action before (.3)
 	Plain    bool    // without surfaces and durations
 	Requests int     // ranking requests of a user after the cut; 0: none
-	Seed     uint64
+	// Numbers and Categories count the own features of an impression, which are noise.
+	Numbers, Categories int
+	Seed                uint64
 }
 
 func (o Options) withDefaults() Options {

@@ -56,7 +56,7 @@ func WriteVisits(dir string, v Visits) (m dataset.Meta, err error) {
 	s := &impressions.Source{
 		Window:  impressions.Window{StartMS: m.CutMS, CutMS: StartMS + visitJudge*dayMS, UntilMS: StartMS + visitDays*dayMS},
 		Labels:  []string{"click"},
-		Numbers: []dataset.ArchiveColumn{{Feature: dataset.Feature{Name: "quality", InImpressions: true}}},
+		Numbers: []dataset.ArchiveColumn{newColumn("quality")},
 	}
 	return o.writeImpressions(dir, s, func(u int) []impressions.Impression { return v.drawVisitor(u).shown })
 }

@@ -38,7 +38,7 @@ func TestCUDAExclusiveMode(t *testing.T) {
 
 func TestCUDACheckOfTwoExclusiveGPUs(t *testing.T) {
 	emulate(t, "devices=2,capability=7.5,mode=exclusive,shared="+t.TempDir())
-	checkDevices(t, nil, "--only gradient,job,published,ranker", 0, "through a kill with 2 workers", "5 passed, 0 failed")
+	checkDevices(t, nil, "--only gradient,job,published,ranker", 0, "through a kill with 2 workers", "6 passed, 0 failed")
 }
 
 func TestCUDACheckOfThePublishedShard(t *testing.T) {
@@ -46,6 +46,15 @@ func TestCUDACheckOfThePublishedShard(t *testing.T) {
 	checkDevices(t, nil, "--only gradient,published", 1, "| gradient in float32 on cuda:0 | pass |", "| published shard in float32 on cuda:0 | fail |")
 	emulate(t, "capability=7.5,memory=34")
 	checkDevices(t, nil, "--only published", 0, "do not fit into the GPU's memory")
+}
+
+func TestCUDACheckOfLongSums(t *testing.T) {
+	emulate(t, "sums=defective,capability=9.0")
+	checkDevices(t, nil, "--only sums", 0, "2 passed, 0 failed")
+	emulate(t, "sums=defective,capability=8.0") // where Ringleader does not avoid the defect
+	checkDevices(t, nil, "--only sums", 1, "a sum of 8577 ones is 8576", "0 passed, 2 failed")
+	emulate(t, "capability=7.5,wrong=57600")
+	checkDevices(t, nil, "--only sums", 1, "| long sums in float32 on cuda:0 | fail |", "a sum of 57608 ones is 28804")
 }
 
 // The emulated library has the defect that some real ones have on an H100. On an A100, where no

@@ -47,7 +47,8 @@ func TestCheckOfPrograms(t *testing.T) {
 func TestCUDACheck(t *testing.T) {
 	requireCUDA(t)
 	on := func(settings string) []string { return []string{requireEmulation(t, settings)} }
-	checkDevices(t, on("devices=2"), "--python /absent", 0, "| gradient in bfloat16 on cuda:1 | pass |", "9 passed, 0 failed, 2 skipped")
+	checkDevices(t, on("devices=2"), "--python /absent", 0, "| gradient in bfloat16 on cuda:1 | pass |",
+		"| ranker with the mean | pass |", "12 passed, 0 failed, 2 skipped")
 	checkDevices(t, on("capability=7.5"), "--only gradient,job", 0, "| job in bfloat16 | skip |", "2 passed, 0 failed, 2 skipped")
 	checkDevices(t, on("capability=7.0"), "--only gradient,job", 1, "trains only programs", "0 passed, 0 failed")
 	checkDevices(t, on("results=unstable"), "--only job", 1, "| job in bfloat16 | fail |", "the results do not repeat")

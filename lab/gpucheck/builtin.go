@@ -31,6 +31,9 @@ func (c *checker) checkBuiltIn(ctx context.Context, unlisted error) error {
 		return nil
 	}
 	err := c.checkRecommender(ctx)
+	if err == nil && c.includes("sums") {
+		c.checkSums(ctx)
+	}
 	if err == nil && c.includes("published") {
 		err = c.checkPublished(ctx)
 	}

@@ -21,15 +21,16 @@ import (
 // ChildFlag is the hidden flag of `ringleader devices` whose value RunChild takes.
 const ChildFlag = "check-child"
 
-// task tells a child process what to do: run the comparison, or list the GPUs if it is nil.
+// task tells a child process what to do: run the field that is set, or else list the GPUs.
 type task struct {
 	Comparison *comparison
+	Sums       *longSums
 }
 
 // outcome is a child's answer, which it prints as the last line of its output, in JSON.
 type outcome struct {
 	GPUs  []sentInfo
-	Found string // the result of a comparison, as the report shows it
+	Found string // the result of a check, as the report shows it
 	Error *sentError
 }
 
@@ -75,6 +76,10 @@ func RunChild(ctx context.Context, opener open.Opener, text string, out io.Write
 	}
 	if t.Comparison != nil {
 		found, err := t.Comparison.run(ctx, opener)
+		return json.NewEncoder(out).Encode(outcome{Found: found, Error: packError(err)})
+	}
+	if t.Sums != nil {
+		found, err := t.Sums.run()
 		return json.NewEncoder(out).Encode(outcome{Found: found, Error: packError(err)})
 	}
 	gpus, err := cuda.List()

@@ -19,7 +19,10 @@ import (
 )
 
 // Parts lists the values of Options.Only, in the order in which they run.
-func Parts() []string { return []string{"gradient", "job", "published", "ranker", "program", "fused"} }
+func Parts() []string { return slices.Concat(builtInParts, []string{"program", "fused"}) }
+
+// builtInParts check our own kernels, and need no Python.
+var builtInParts = []string{"gradient", "job", "sums", "published", "ranker"}
 
 // Options are the flags of the check, and what it takes from the command.
 type Options struct {
@@ -63,7 +66,7 @@ func Run(ctx context.Context, opener open.Opener, o Options) (*Report, error) {
 		return nil, err
 	}
 	c := &checker{Options: o, opener: opener, dir: temp.Path, gpus: gpus, report: newReport(o, gpus)}
-	if slices.ContainsFunc([]string{"gradient", "job", "published", "ranker"}, c.includes) {
+	if slices.ContainsFunc(builtInParts, c.includes) {
 		c.noteBuiltInLimits(unlisted)
 		err = c.checkBuiltIn(ctx, unlisted)
 	}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/job/recspec"
+	"github.com/ringleader-dev/ringleader/recommender/model"
 )
 
 const rankerJob = `what:
@@ -22,7 +24,7 @@ const rankerJob = `what:
   task: rank
   steps: 4
   users_per_shard: 4
-  ranker: {user: pinnersage, tower: transformer, past: 16}
+  ranker: {user: pinnersage, past: 16}
 `
 
 const (
@@ -31,38 +33,49 @@ const (
 	servingTolerance = 1e-4
 )
 
-// checkRanker compares a ranker's gradient with the CPU's, trains it on a GPU, and serves it there.
+// rankerData has so many numbers that the ranker projects their ramps.
+var rankerData = synth.Options{Users: 40, Requests: 4, Numbers: 20, Categories: 3, Seed: 1}
+
+// checkRanker checks a ranker with each of the towers that job init chooses.
 func (c *checker) checkRanker(ctx context.Context) error {
-	file, err := c.writeJob("ranker", []byte(rankerJob), synth.Options{Users: 40, Requests: 4, Seed: 1})
+	file, err := c.writeJob("ranker", []byte(rankerJob), rankerData)
 	if err != nil {
 		return err
 	}
 	file.Workers = 1
-	c.runCheck(ctx, "ranker", func() (string, error) {
-		g := c.gpus[0]
-		if err := findObstacle(g, "float32"); err != nil {
-			return "", err
-		}
-		found, err := c.compareInChild(ctx, comparison{Job: file, GPU: g.Name})
-		if err != nil {
-			return "", err
-		}
-		spec, err := file.load(ctx, c.opener)
-		if err != nil {
-			return "", err
-		}
-		trained, err := c.trainJob(ctx, local.Options{Job: spec, Workers: 1})
-		if err != nil {
-			return "", err
-		}
-		difference, err := c.compareServers(ctx, trained.Checkpoint, spec.What.Data, g.Name)
-		return fmt.Sprintf("%s; after %d steps, its server's probabilities differ by at most %.1e", found, trained.Steps, difference), err
-	})
+	for _, tower := range []string{recspec.TowerMean, recspec.TowerTransformer} {
+		c.runCheck(ctx, "ranker with the "+tower, func() (string, error) {
+			return c.checkTower(ctx, file.with("what.ranker.tower="+tower))
+		})
+	}
 	return nil
 }
 
-// compareServers returns the largest difference between a page's probabilities on a GPU and on the
-// CPU. It fails if rounding cannot explain it.
+// checkTower compares a ranker's gradient with the CPU's, trains it on a GPU, and serves it there.
+func (c *checker) checkTower(ctx context.Context, file jobFile) (string, error) {
+	g := c.gpus[0]
+	if err := findObstacle(g, "float32"); err != nil {
+		return "", err
+	}
+	found, err := c.compareInChild(ctx, comparison{Job: file, GPU: g.Name})
+	if err != nil {
+		return "", err
+	}
+	spec, err := file.load(ctx, c.opener)
+	if err != nil {
+		return "", err
+	}
+	trained, err := c.trainJob(ctx, local.Options{Job: spec, Workers: 1})
+	if err != nil {
+		return "", err
+	}
+	difference, err := c.compareServers(ctx, trained.Checkpoint, spec.What.Data, g.Name)
+	return fmt.Sprintf("%s; after %d steps, its servers' probabilities differ by at most %.1e", found, trained.Steps, difference), err
+}
+
+// compareServers returns the largest difference between a page's probabilities on the CPU and on a
+// GPU, which computes the input itself or gets it from the CPU. It fails if rounding cannot explain
+// the difference.
 func (c *checker) compareServers(ctx context.Context, checkpoint, dataURL, gpu string) (largest float64, _ error) {
 	page, err := c.writePage(ctx, dataURL)
 	if err != nil {
@@ -72,15 +85,18 @@ func (c *checker) compareServers(ctx context.Context, checkpoint, dataURL, gpu s
 	if err != nil {
 		return 0, fmt.Errorf("serve on the CPU: %w", err)
 	}
-	got, err := c.servePage(ctx, page, "--ranker", checkpoint, "--data", dataURL, "--device", gpu)
-	if err != nil {
-		return 0, fmt.Errorf("serve on %s: %w", gpu, err)
-	}
-	for item, score := range want {
-		largest = max(largest, math.Abs(got[item]-score))
-	}
-	if isClose := largest <= servingTolerance; !isClose {
-		return 0, fmt.Errorf("the server's probabilities differ from the CPU's by %.1e; expected at most %.0e", largest, servingTolerance)
+	for _, placement := range []model.Placement{model.PlaceDevice, model.PlaceMixed} {
+		got, err := c.servePage(ctx, page, "--ranker", checkpoint, "--data", dataURL, "--device", gpu, "--placement", string(placement))
+		if err != nil {
+			return 0, fmt.Errorf("serve on %s with --placement %s: %w", gpu, placement, err)
+		}
+		for item, score := range want {
+			largest = max(largest, math.Abs(got[item]-score))
+		}
+		if isClose := largest <= servingTolerance; !isClose {
+			return 0, fmt.Errorf("with --placement %s, the server's probabilities differ from the CPU's by %.1e; expected at most %.0e",
+				placement, largest, servingTolerance)
+		}
 	}
 	return largest, nil
 }
@@ -99,7 +115,10 @@ func (c *checker) writePage(ctx context.Context, dataURL string) (_ []byte, err 
 	for i := range items {
 		items[i], _, _ = data.Item(i)
 	}
-	return json.Marshal(map[string]any{"user": data.User(0).ID, "surface": data.Meta().Ranking.Surfaces[0], "candidates": items})
+	return json.Marshal(map[string]any{
+		"user": data.User(0).ID, "surface": data.Meta().Ranking.Surfaces[0], "candidates": items,
+		"features": rankerData.DrawFeatures(pageSize),
+	})
 }
 
 var serverURL = regexp.MustCompile(`http://\S+/`)
