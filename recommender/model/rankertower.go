@@ -25,9 +25,9 @@ import (
 //
 //   - Its attention is causal, which has half as many weights. The request's token comes last, so
 //     it still sees all tokens.
-//   - Behind its attention, it computes only the requests' tokens. That changes the order of sums
-//     and the positions of dropout. So a data set from before version 4 keeps the whole block, and
-//     its jobs keep their digests.
+//   - Behind its attention, it computes only the requests' tokens, and a CPU also attends only for
+//     them. That changes the order of sums and the positions of dropout. So a data set from before
+//     version 4 keeps the whole block, and its jobs keep their digests.
 
 // agePeriodCount is the number of periods of an action's age: from a minute to four weeks.
 const agePeriodCount = 8
@@ -126,6 +126,7 @@ func (p *rankPass) transformer(see attention) *transformer {
 func (p *rankPass) attentionOf(i int, see attention) attention {
 	if p.m.what.Tower == recspec.TowerTransformer && i == p.m.what.Layers-1 {
 		see.segments.Mutual = false
+		see.segments.OnlyLast = p.isPruned(i)
 	}
 	return see
 }

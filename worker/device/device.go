@@ -130,6 +130,10 @@ type Segments struct {
 	// Mutual: in Attention, a token sees all tokens of its segment. Otherwise a token sees itself
 	// and those before it.
 	Mutual bool
+	// OnlyLast: the caller of Attention reads only the last token of each segment, so a device may
+	// leave anything in the other rows of out and lse. In AttentionBackward, the other rows of dout
+	// must be zero.
+	OnlyLast bool
 }
 
 // Count returns the number of segments S. An empty shard may have no offsets.

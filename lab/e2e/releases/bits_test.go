@@ -51,7 +51,8 @@ var comparedJobs = map[string]struct {
 }
 
 // TestReleasedBits trains each kind of job with the last release, with today's code, and with a
-// gang of both. All three run on this machine, so their bits must be equal on any processor.
+// gang of both. All three run on this machine, so their bits must be equal on any processor. The
+// two have different numerics classes, so a built-in job moves between them instead of the gang.
 func TestReleasedBits(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -78,7 +79,8 @@ func TestReleasedBits(t *testing.T) {
 				return
 			}
 			old.writeFile("job.yaml", c.job)
-			if c.job == shopJob || c.job == exact24Job {
+			isBuiltIn := c.job == shopJob || c.job == exact24Job
+			if isBuiltIn {
 				old.importFirstDay()
 			}
 			want := old.recallResult(c.python(t), fiveShards, func() string {
@@ -87,7 +89,13 @@ func TestReleasedBits(t *testing.T) {
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
-			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
+			if !isBuiltIn {
+				today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
+				return
+			}
+			old.runCommand("local job.yaml --lanes 1 --dir half --stop-at 10" + fiveShards)
+			today.runCommand("local job.yaml --lanes 2 --dir rest --resume half" + fiveShards)
+			today.checkDigest("rest", want)
 		})
 	}
 }
@@ -147,4 +155,31 @@ func trainTogether(old, today *site, job string) string {
 	today.startWorker("--lanes 2")
 	old.runCommand("job submit --key both --set how.workers.min=2 --set how.workers.max=2 " + job)
 	return today.awaitEnd("both", "succeeded")
+}
+
+// TestMoveToTodaysClass follows the upgrade step for a built-in job that the last release has begun.
+// In float32, the job ends with the release's bits.
+func TestMoveToTodaysClass(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	old, today := shareFolder(t)
+	old.importFirstDay()
+	old.writeFile("job.yaml", strings.NewReplacer("steps: 20", "steps: 1000000", "every: 0", "every: 20").Replace(shopJob))
+	today.writeFile("token", today.runCommand("token new"))
+	today.startCoordinator()
+	old.environment = today.environment
+	killOld := old.startWorker("--id old --dir old-worker")
+	old.runCommand("job submit job.yaml --key gang")
+	job := &watchedJob{head: today}
+	job.await("the job has a checkpoint", func() bool { return len(job.Checkpoints) > 0 })
+	killOld()
+
+	today.startWorker("--id new --dir new-worker")
+	today.awaitJob("gang", func(j shownJob) bool { return strings.Contains(j.Reason, "job resume moves it for good") })
+	today.runCommand("job resume gang")
+	job.awaitSteps("new", "numerics class")
+	today.runCommand("job pause --wait gang")
+	job.await("the job is paused", func() bool { return job.State == "paused" })
+	old.runCommand("local job.yaml --dir alone --workers 1 --stop-at", fmt.Sprint(job.Step))
+	today.checkDigest(job.Spec.How.Store, old.runCommand("checkpoint digest alone"))
 }

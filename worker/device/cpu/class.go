@@ -19,24 +19,8 @@ import (
 //go:embed *.c *.h
 var source embed.FS
 
-// The source with editedHash differs from the source of version 0.9 only in a line that amd64 does
-// not compile, in a correction of wrong products that only a oneDNN after 3.2 gets, and in zeros
-// between the rows of operands, on which no correct product depends. So the released classes stay.
-// TestReleasedSource checks that nothing else differs.
-const (
-	releasedHash    = "e057c8a0"
-	releasedArmHash = "f017a067" // of version 0.10, the first one for arm64
-	editedHash      = "f8c30c52"
-)
-
 func numericsClass() string {
-	hash := hashSource(source)
-	if hash == editedHash && runtime.GOARCH == "amd64" {
-		hash = releasedHash
-	} else if hash == editedHash {
-		hash = releasedArmHash
-	}
-	return fmt.Sprintf("cpu/%s/%s/%s-%s", runtime.GOARCH, productClass(), C.GoString(C.cpu_compiler()), hash)
+	return fmt.Sprintf("cpu/%s/%s/%s-%s", runtime.GOARCH, productClass(), C.GoString(C.cpu_compiler()), hashSource(source))
 }
 
 func hashSource(files fs.FS) string {

@@ -1,13 +1,11 @@
-// Matrix products: the part that does not depend on the library. onednn.c and primitive.c multiply,
-// or plain.c in a lean build.
+// Matrix products: the part that does not depend on the library. packed.c, onednn.c and primitive.c
+// multiply, or plain.c in a lean build.
 #include "kernels.h"
 #include "scalar.h"
 
 #include <stdlib.h>
 
-// slot_memory returns memory of a slot, which grows as needed. The previous content of the slot is
-// lost.
-static void *slot_memory(cpu_lane *l, int slot, size_t bytes)
+void *cpu_slot_memory(cpu_lane *l, int slot, size_t bytes)
 {
 	if (bytes > l->slots[slot].size) {
 		free(l->slots[slot].p);
@@ -29,9 +27,9 @@ INLINE cpu_operand cpu_read_operand_body(cpu_lane *l, int slot, cpu_mat m, int t
 {
 	cpu_operand o = {m.addr, m.stride};
 	int rounding = l->products == CPU_BFLOAT16 || l->products == CPU_BFLOAT16_NATIVE;
-	if (m.rows == 0 || m.cols == 0 || (!rounding && !(tidy && m.stride != padded_stride(m.stride)))) return o;
+	if (l->products == CPU_BFLOAT16_PACKED || m.rows == 0 || m.cols == 0 || (!rounding && !(tidy && m.stride != padded_stride(m.stride)))) return o;
 	o.ld = padded_stride(m.cols);
-	o.addr = (uintptr_t)slot_memory(l, slot, (size_t)(m.rows * o.ld) * cpu_operand_size(l));
+	o.addr = (uintptr_t)cpu_slot_memory(l, slot, (size_t)(m.rows * o.ld) * cpu_operand_size(l));
 	for (int64_t r = 0; o.addr && r < m.rows; r++) {
 		const float *from = row(m, r);
 		if (l->products == CPU_BFLOAT16_NATIVE) {
@@ -81,12 +79,15 @@ int cpu_gemm(cpu_lane *l, int ta, int tb, int64_t m, int64_t n, int64_t k, float
 		return CPU_OK;
 	}
 	if (!a.addr || !b.addr) return CPU_NO_MEMORY;
+#if defined(__x86_64__)
+	if (l->products == CPU_BFLOAT16_PACKED) return cpu_packed_gemm(l, ta, tb, m, n, k, alpha, a, b, beta, c, ldc);
+#endif
 	if (l->products == CPU_FLOAT32 || l->products == CPU_BFLOAT16)
 		return cpu_sgemm(l, ta, tb, m, n, k, alpha, (const float *)a.addr, a.ld, (const float *)b.addr, b.ld, beta, c, ldc);
 	cpu_shape shape = {l->products == CPU_BFLOAT16_NATIVE, ta, tb, beta != 0, m, n, k, a.ld, b.ld, ldc};
 	if (alpha == 1 && (beta == 0 || beta == 1)) return cpu_product(l, &shape, (void *)a.addr, (void *)b.addr, c);
 	shape.ldc = padded_stride(n), shape.add = 0;
-	float *t = slot_memory(l, CPU_SLOT_RESULT, (size_t)(m * shape.ldc) * sizeof(float));
+	float *t = cpu_slot_memory(l, CPU_SLOT_RESULT, (size_t)(m * shape.ldc) * sizeof(float));
 	if (!t) return CPU_NO_MEMORY;
 	int status = cpu_product(l, &shape, (void *)a.addr, (void *)b.addr, t);
 	if (!status) cpu_scale_add(l, c, ldc, t, shape.ldc, m, n, alpha, beta);

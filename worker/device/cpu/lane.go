@@ -36,12 +36,25 @@ func (l *lane) SetPrecision(p device.Precision) {
 	}
 	l.c.products = C.CPU_FLOAT32
 	if p == device.BFloat16 {
-		l.c.products = C.CPU_BFLOAT16
-		if C.cpu_has_bfloat16() != 0 {
-			l.c.products = C.CPU_BFLOAT16_NATIVE
-		}
+		l.c.products = chooseBFloat16Products()
 	}
 }
+
+// chooseBFloat16Products follows the instruction set that the numerics class names. AMX is left to
+// oneDNN, because its tiles do several times the work of AVX-512.
+func chooseBFloat16Products() C.int {
+	switch {
+	case runtime.GOARCH != "amd64" || C.cpu_has_bfloat16() == 0:
+		return C.CPU_BFLOAT16
+	case C.cpu_has_amx() != 0:
+		return C.CPU_BFLOAT16_NATIVE
+	}
+	return C.CPU_BFLOAT16_PACKED
+}
+
+// forceRounding makes bfloat16 products round copies of their operands, as processors without
+// bfloat16 instructions do. Tests compare the other ways with this one.
+func (l *lane) forceRounding() { l.c.products = C.CPU_BFLOAT16 }
 
 // forcePrimitives makes float32 products use the code path of native bfloat16, so that tests can
 // run it on any machine.

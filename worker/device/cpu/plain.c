@@ -72,3 +72,4 @@ int cpu_product(cpu_lane *l, const cpu_shape *w, void *a, void *b, float *c)
 void cpu_close_primitives(struct cpu_primitives *p) { (void)p; }
 
 int cpu_has_bfloat16(void) { return 0; }
+int cpu_has_amx(void) { return 0; }

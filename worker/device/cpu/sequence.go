@@ -74,7 +74,8 @@ func (l *lane) Attention(out, qkv device.Mat, lse device.F32, seg device.Segment
 	o := l.beginOp("Attention")
 	o.Heads(out, qkv, lse, seg, heads)
 	if o.OK() {
-		o.checkStatus(C.cpu_attention(l.c, matArg(out), matArg(qkv), addrOf(lse), hostPointer(seg.Host), C.int64_t(seg.Count()), C.int64_t(heads), cBool(seg.Mutual)))
+		o.checkStatus(C.cpu_attention(l.c, matArg(out), matArg(qkv), addrOf(lse), hostPointer(seg.Host), C.int64_t(seg.Count()), C.int64_t(heads),
+			cBool(seg.Mutual), cBool(seg.OnlyLast)))
 	}
 }
 
@@ -86,6 +87,6 @@ func (l *lane) AttentionBackward(dqkv, dout, out, qkv device.Mat, lse device.F32
 	o.Mat("dqkv", dqkv, qkv.Rows, qkv.Cols)
 	if o.OK() {
 		o.checkStatus(C.cpu_attention_backward(l.c, matArg(dqkv), matArg(dout), matArg(out), matArg(qkv), addrOf(lse), hostPointer(seg.Host),
-			C.int64_t(seg.Count()), C.int64_t(heads), cBool(seg.Mutual)))
+			C.int64_t(seg.Count()), C.int64_t(heads), cBool(seg.Mutual), cBool(seg.OnlyLast)))
 	}
 }

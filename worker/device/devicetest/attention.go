@@ -3,6 +3,7 @@ package devicetest
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
@@ -96,6 +97,40 @@ func mutual(s device.Segments) device.Segments {
 func testAttentionLong(e *env) {
 	e.checkAttention(e.newSegments(150, 2, 64, 65), 32, 4, 0)
 	e.checkAttention(mutual(e.newSegments(150, 2, 64, 65)), 32, 4, 0)
+}
+
+// testAttentionOnlyLast compares the last tokens' results, and all gradients, with the definition
+// of the whole attention.
+func testAttentionOnlyLast(e *env) {
+	const width, heads, gap = 32, 2, 4
+	for _, isMutual := range []bool{false, true} {
+		seg := e.newSegments(101, 0, 1, 2, 65)
+		seg.Mutual, seg.OnlyLast = isMutual, true
+		n := tokenCount(seg)
+		qkv, dout := e.normalGrid(n, 3*width), e.normalGrid(n, width)
+		for row := range n {
+			if !slices.Contains(seg.Host, int32(row+1)) {
+				clear(dout.v[row*width:][:width])
+			}
+		}
+		m, out, lse := e.newMat(qkv, gap), e.newMat(nanGrid(n, width), gap), newBuf(e, nanGrid(n, heads).v)
+		dqkv := e.newMat(nanGrid(n, 3*width), gap)
+		e.lane.Attention(out, m, lse, seg, heads)
+		e.lane.AttentionBackward(dqkv, e.newMat(dout, gap), out, m, lse, seg, heads)
+		f, name := toFloat64(qkv.v), fmt.Sprintf("mutual %t: ", isMutual)
+		e.wantNear(name+"out", selectLastRows(e.readMat(out), seg, width), func() []float64 {
+			out, _ := attentionOf(f, seg, heads, width)
+			return selectLastRows(out, seg, width)
+		})
+		e.wantNear(name+"dqkv", e.readMat(dqkv), func() []float64 { return attentionGradientOf(f, toFloat64(dout.v), seg, heads, width) })
+	}
+}
+
+func selectLastRows[T any](rows []T, seg device.Segments, width int) (last []T) {
+	for _, end := range slices.Compact(slices.Clone(seg.Host))[1:] {
+		last = append(last, rows[int(end-1)*width:][:width]...)
+	}
+	return last
 }
 
 // checkAttention compares all results of one shape with their definitions.
