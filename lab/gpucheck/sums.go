@@ -10,8 +10,8 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
-// sumLengths are numbers of terms at which a defective cuBLASLt loses the last few, if it splits the
-// sum: each is a little more than some parts of whole stages. See blaslt/splitdefect.go.
+// sumLengths are numbers of terms at which a defective cuBLASLt loses the last few, if it splits
+// the sum: each is a little more than some parts of whole stages. See blaslt/splitdefect.go.
 var sumLengths = []int{8577, 8648, 11528, 57608}
 
 // sumSides are the sides of the square results. The smaller a result, the more parts its sums have.

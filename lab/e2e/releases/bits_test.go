@@ -157,8 +157,8 @@ func trainTogether(old, today *site, job string) string {
 	return today.awaitEnd("both", "succeeded")
 }
 
-// TestMoveToTodaysClass follows the upgrade step for a built-in job that the last release has begun.
-// In float32, the job ends with the release's bits.
+// TestMoveToTodaysClass follows the upgrade step for a built-in job that the last release has
+// begun. In float32, the job ends with the release's bits.
 func TestMoveToTodaysClass(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
