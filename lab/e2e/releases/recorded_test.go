@@ -33,6 +33,7 @@ func TestRecordedVersions(t *testing.T) {
 				t.Parallel()
 				s, r := newSite(t, buildToday(t), unpack(t, version), python(t)), &record{}
 				noError(t, json.Unmarshal([]byte(s.readFile("record.json")), r))
+				s.isOtherClass = r.Class != s.describeClass(python(t))
 				test(s, r, python(t))
 			})
 		}
@@ -60,20 +61,21 @@ func TestRecordedVersions(t *testing.T) {
 			s.checkSequel(r, "portable")
 		})
 		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
-			sameClass := r.TorchClass == s.describeTorchClass(python)
+			s.isOtherClass = r.TorchClass != s.describeTorchClass(python)
 			for name := range torchJobs {
 				if r.Digests[name] != "" {
-					s.checkResumed(r, name, sameClass)
+					s.checkResumed(r, name, !s.isOtherClass)
 				}
 			}
 		})
 		run("scripts", pythontest.Torch, func(s *site, r *record, python string) {
+			s.isOtherClass = r.TorchClass != s.describeTorchClass(python)
 			for name := range r.Printed {
-				s.resumeScript(r, name, r.TorchClass == s.describeTorchClass(python))
+				s.resumeScript(r, name, !s.isOtherClass)
 			}
 		})
 		run("recommender", pythontest.NumPy, func(s *site, r *record, python string) {
-			sameClass := r.Class == s.describeClass(python)
+			sameClass := !s.isOtherClass
 			if r.NextDay != "" {
 				s.continueDailyLoop(r, sameClass)
 			}
@@ -99,7 +101,7 @@ func TestRecordedVersions(t *testing.T) {
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
 			s.openCluster(r)
-			s.finishJobs(r, s.describeClass(python) == r.Class)
+			s.finishJobs(r, !s.isOtherClass)
 			s.checkSequel(r, "restored")
 			s.checkSequel(r, "stored")
 			s.checkSequel(r, "moved")

@@ -35,6 +35,8 @@ type site struct {
 	prefix      []string // of each command; see moveTo
 	address     string   // set by startCoordinator
 	api, bearer string   // set by startCoordinator
+	// The runs in dir come from another class of machine, so commands may have to waive other-host.
+	isOtherClass bool
 }
 
 // newSite returns a site in which python3 is the given interpreter.
@@ -68,6 +70,9 @@ func (s *site) tryCommand(line string, args ...string) (stdout string, err error
 func (s *site) runCommand(line string, args ...string) string {
 	s.Helper()
 	out, err := s.tryCommand(line, args...)
+	if err != nil && s.isOtherClass && strings.Contains(err.Error(), "objection other-host") {
+		out, err = s.tryCommand(line+" --set=what.program.waive=[other-host]", args...)
+	}
 	noError(s.T, err)
 	return out
 }
