@@ -114,7 +114,8 @@ func (o *ServeOptions) writeUserRequests(ctx context.Context) (bodies [][]byte, 
 		}
 	}
 	for u := range data.Users() {
-		r := server.Request{User: data.User(u).ID, Candidates: listItems(data, u, o.Candidates)}
+		// A server with a served log wants the count, also if all candidates are shown.
+		r := server.Request{User: data.User(u).ID, Candidates: listItems(data, u, o.Candidates), Count: o.Candidates}
 		if m.Ranking != nil {
 			r.Surface = m.Ranking.Surfaces[u%len(m.Ranking.Surfaces)]
 		}

@@ -27,8 +27,8 @@ func TestServerLoad(t *testing.T) {
 		switch n := requests.Add(1); {
 		case r.URL.Path != "/v1/recommend":
 			w.WriteHeader(http.StatusNotFound)
-		case err != nil || request.User == "" || request.Surface == "" || len(request.Candidates) != 5:
-			http.Error(w, "a ranker needs the place and the candidates", http.StatusBadRequest)
+		case err != nil || request.User == "" || request.Surface == "" || len(request.Candidates) != 5 || request.Count != 5:
+			http.Error(w, "a ranker needs the place and the candidates, and a served log the count", http.StatusBadRequest)
 		case n%4 == 0:
 			w.WriteHeader(http.StatusTooManyRequests)
 		case n%5 == 0:
