@@ -3,7 +3,9 @@ package ieee
 // DotProduct adds the products of two vectors in four lanes, in a fixed order, and rounds each
 // product before. So the bits are the same at every place and on every machine. The training of
 // rankers depends on them.
-func DotProduct(a, b []float32) float32 {
+func DotProduct(a, b []float32) float32 { return addProducts(a, b[:len(a)]) }
+
+func addProductsPlainly(a, b []float32) float32 {
 	b = b[:len(a)]
 	var s0, s1, s2, s3 float32
 	for ; len(a) >= 4 && len(b) >= 4; a, b = a[4:], b[4:] {

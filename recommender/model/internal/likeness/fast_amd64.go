@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"slices"
+	"unsafe"
 
 	"golang.org/x/sys/cpu"
 )
@@ -20,19 +21,26 @@ func (l *Items) normaliseFast() bool {
 	return true
 }
 
-// countFast is CountMatches with AVX2. It returns false if it has done nothing. That includes rows
-// outside of the list, which the C code must not read.
+// countFast is CountMatches with vectors. It returns false if it has done nothing. That includes
+// rows outside of the list, which the C code must not read.
 func (l *Items) countFast(out []float32, stride int, candidates, past []int32, weights [][Weights]float32) bool {
 	if !cpu.X86.HasAVX2 || len(l.unit) == 0 || !l.hasRows(candidates) || !l.hasRows(past) {
 		return false
 	}
 	_ = out[(len(candidates)-1)*stride+Counts-1]
 	_ = weights[len(past)-1]
-	C.likeness_count((*C.float)(&out[0]), C.int64_t(stride),
+	isWide := C.int(0)
+	if cpu.X86.HasAVX512F && cpu.X86.HasAVX512DQ && !l.isNarrow {
+		isWide = 1
+	}
+	// The scratch begins at a cache line, which one more vector leaves room for.
+	l.scratch = slices.Grow(l.scratch[:0], (l.dim+1)*C.LIKENESS_MOST_LANES)[:(l.dim+1)*C.LIKENESS_MOST_LANES]
+	scratch := l.scratch[-uintptr(unsafe.Pointer(&l.scratch[0]))%64/4:]
+	C.likeness_count(isWide, (*C.float)(&out[0]), C.int64_t(stride),
 		(*C.float)(&l.unit[0]), (*C.int32_t)(&l.interest[0]), C.int64_t(l.dim),
 		(*C.int32_t)(&candidates[0]), C.int64_t(len(candidates)),
 		(*C.int32_t)(&past[0]), (*C.float)(&weights[0][0]), C.int64_t(len(past)),
-		(*C.float)(&centres[0]), (*C.float)(&widths[0]))
+		(*C.float)(&centres[0]), (*C.float)(&widths[0]), (*C.float)(&scratch[0]))
 	return true
 }
 

@@ -59,18 +59,20 @@ func TestSameBitsAsPlainCode(t *testing.T) {
 		if !haveSameBits(items.unit, plain.unit) {
 			t.Fatalf("vectors of %d numbers are scaled differently", dim)
 		}
-		for _, actions := range []int{0, 1, 7, 8, 9, 100, 1001} {
+		for _, actions := range []int{0, 1, 7, 8, 9, 64, 65, 100, 1001} {
 			candidates := drawRows(rng, rng.IntN(40), rows)
 			past := drawRows(rng, actions, rows)
 			weights := drawWeights(rng, actions)
 			got := slices.Repeat([]float32{untouched}, len(candidates)*stride)
 			want := slices.Clone(got)
-			items.CountMatches(got, stride, candidates, past, weights)
 			for i, candidate := range candidates {
 				plain.countPlainly(want[i*stride:][:Counts], candidate, past, weights)
 			}
-			if !haveSameBits(got, want) {
-				t.Fatalf("%d actions, vectors of %d numbers:\n got %v\nwant %v", actions, dim, got, want)
+			for _, items.isNarrow = range []bool{false, true} {
+				got := slices.Clone(got)
+				if items.CountMatches(got, stride, candidates, past, weights); !haveSameBits(got, want) {
+					t.Fatalf("%d actions, vectors of %d numbers, narrow %v:\n got %v\nwant %v", actions, dim, items.isNarrow, got, want)
+				}
 			}
 		}
 	}
