@@ -126,10 +126,8 @@ func writeRampsOf(ramps []float32, x float32, edges []float32) {
 		ramps[k] = rampEnds[end]
 		passed += end
 	}
-	if passed < len(ramps) && x > edges[passed] {
-		// in double precision, because the edges may be further apart than any float32
-		low, high := float64(edges[passed]), float64(edges[passed+1])
-		ramps[passed] = float32((float64(x)-low)/(high-low)) - .5
+	if passed < len(ramps) {
+		ramps[passed] = measureRise(x, edges, passed) - .5
 	}
 }
 

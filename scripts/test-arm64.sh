@@ -90,7 +90,7 @@ test_program() {
 test_units() {
   local run=(emulate scripts/toolchain/go.sh "$toolchain" test -vet=off -short -count=1 -timeout 1h)
   "${run[@]}" ./allreduce/exact ./worker/training ./internal/counter ./internal/ieee ./internal/vectoradd ./allreduce/internal/pack24 ./recommender/model/internal/likeness
-  "${run[@]}" -run 'TestOpen|TestDevice/^(MatMul|BFloat16Rounding|Fixed|Blocks|SumWords|AddWords|SquaredNorm|Hash|AdamW|Momentum|NaN)$' ./worker/device/cpu
+  "${run[@]}" -run 'TestOpen|TestDevice/^(MatMul|BFloat16Rounding|Fixed|Blocks|SumWords|AddWords|SquaredNorm|Hash|AdamW|Momentum|NaN|Frozen)$' ./worker/device/cpu
 }
 
 [ $# -gt 0 ] || set -- fusion jobs program units

@@ -18,6 +18,7 @@ type layers struct {
 	on     device.Lane // all operators of the pass run here
 	params device.F32
 	grad   device.F32
+	frozen frozenMaps // nil unless the parameters are constant, see Scorer.Freeze
 	// rate is that of dropout. Its random numbers depend on the job's seed, the step and the shard.
 	rate              float32
 	seed, step, shard uint64
@@ -67,12 +68,30 @@ func (p *layers) drop(y, x device.Mat, place int) device.Mat {
 
 // linear computes y = x*weight^T + bias.
 func (p *layers) linear(y, x device.Mat, l linear) {
+	if p.frozen != nil {
+		p.frozenMap(l).Linear(y, x)
+		return
+	}
 	p.on.Linear(y, x, l.weight.mat(p.params), l.bias.vec(p.params))
 }
 
 // linearGELU computes y = drop(GELU(linear(x))) and, for the backward pass, the slope of y.
 func (p *layers) linearGELU(y, slope, x device.Mat, l linear, place int) {
+	if p.frozen != nil {
+		p.frozenMap(l).LinearGELU(y, x)
+		return
+	}
 	p.on.LinearGELU(y, slope, x, l.weight.mat(p.params), l.bias.vec(p.params), p.dropoutAt(place))
+}
+
+// cross computes a.x = x0*linear(x) + x and, for the backward pass, a.y = linear(x).
+func (p *layers) cross(a crossActivations, x0, x device.Mat, l linear) {
+	if p.frozen != nil {
+		p.frozenMap(l).Cross(a.x, x0, x)
+		return
+	}
+	p.linear(a.y, x, l)
+	p.on.Multiply(a.x, x0, a.y, x)
 }
 
 // linearBackward adds the gradients of weight and bias, and writes the gradient of x to dx unless

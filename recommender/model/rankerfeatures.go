@@ -80,24 +80,34 @@ func (m *Ranker) placeFeatures(l *placer) {
 type ownInput struct {
 	ramps []float32 // R x ramps
 	rows  []int32   // R x C: rows of the table
-	dev   struct {
-		ramps device.F32
-		rows  device.I32
+	// R x numbers, instead of the ramps: see dataset.FeatureEncoding.LocateNumbers
+	knots  []int32
+	shares []float32
+	dev    struct {
+		ramps, shares device.F32
+		rows, knots   device.I32
 	}
 }
 
 // readFeatures encodes the features of a batch. It refuses a batch with another encoding.
-func (in *ownInput) readFeatures(b *impressions.Batch, m *Ranker) error {
+func (in *ownInput) readFeatures(b *impressions.Batch, m *Ranker, asKnots bool) error {
 	shown, numbers, categories := len(b.Item), m.sizes.numbers, m.sizes.categories
 	if len(b.Numbers) != shown*numbers || len(b.Categories) != shown*categories {
 		return fmt.Errorf("read features: %d impressions have %d numbers and %d categories: want %d and %d for each",
 			shown, len(b.Numbers), len(b.Categories), numbers, categories)
 	}
 	width := m.net.own.ramps.inputs
+	if asKnots {
+		width = 0
+		in.knots, in.shares = resized(in.knots, len(b.Numbers)), resized(in.shares, len(b.Numbers))
+		m.encoding.Features.LocateNumbers(in.knots, in.shares, b.Numbers)
+	}
 	in.ramps = resized(in.ramps, shown*width)
 	in.rows = resized(in.rows, shown*categories)
 	for r := range shown {
-		m.encoding.Features.WriteRamps(in.ramps[r*width:][:width], b.Numbers[r*numbers:][:numbers])
+		if width > 0 {
+			m.encoding.Features.WriteRamps(in.ramps[r*width:][:width], b.Numbers[r*numbers:][:numbers])
+		}
 		for c, row := range b.Categories[r*categories:][:categories] {
 			first, end := m.rowOffsets[c], m.rowOffsets[c+1]
 			if row < 0 || row >= end-first {
@@ -134,7 +144,11 @@ func (p *rankPass) lookUpCategories() {
 // projectFeatures writes both groups to their columns of a.x.
 func (p *rankPass) projectFeatures() {
 	own, a, c := &p.m.net.own, &p.act, p.m.columns()
-	p.projectGroup(a.x.Columns(c.ramps, c.embeddings), p.rampMatrix(), &own.ramps)
+	if y, in := a.x.Columns(c.ramps, c.embeddings), &p.in.own.dev; p.curves != nil {
+		p.curves.Sum(y, in.knots, device.Matrix(in.shares, y.Rows, p.m.sizes.numbers))
+	} else {
+		p.projectGroup(y, p.rampMatrix(), &own.ramps)
+	}
 	p.projectGroup(a.x.Columns(c.embeddings, c.end), a.embeddings, &own.embeddings)
 }
 

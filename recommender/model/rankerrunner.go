@@ -31,6 +31,10 @@ type RankerRunner struct {
 	// this runner computes all stages.
 	front      *Scorer
 	firstStage rankerStage
+
+	// These are nil before Scorer.Freeze.
+	frozenMaps frozenMaps
+	curves     device.Curves // the projection of the ramps; nil if the lane has no such operator
 }
 
 // NewRunner reserves the memory of fixed size.
@@ -75,7 +79,7 @@ func (r *RankerRunner) readBatch(in *RankerInput, b *impressions.Batch, partToke
 	if in.batch = b; len(b.Item) == 0 {
 		return nil
 	}
-	if err := in.own.readFeatures(b, r.m); err != nil {
+	if err := in.own.readFeatures(b, r.m, r.curves != nil); err != nil {
 		return err
 	}
 	in.readRequests(b, r.m, r.catalogue, partTokens)
@@ -158,7 +162,7 @@ func (r *RankerRunner) Scores(ctx context.Context, params device.F32, b *impress
 		return nil, err
 	}
 	r.in = &reader.own.rankerInput
-	p := &rankPass{r, layers{on: r.lane, params: params}}
+	p := &rankPass{r, layers{on: r.lane, params: params, frozen: r.frozenMaps}}
 	err := p.computeLogits(ctx, b)
 	if err := cmp.Or(r.lane.Sync(), err); err != nil {
 		return nil, fmt.Errorf("score impressions: %w", err)

@@ -3,6 +3,7 @@ package devicetest
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -25,10 +26,11 @@ func testRepeatable(t *testing.T, open func(t testing.TB) device.Device, list []
 	stop()
 }
 
-// Bits returns the bits of all results of each scenario. Tests compare devices with them.
+// Bits returns the bits of all results of each scenario that the numerics class covers. Tests
+// compare devices with them.
 func Bits(t *testing.T, d device.Device) map[string][]uint64 {
 	t.Helper()
-	return recordBits(t, d, placement{}, scenariosOf(d))
+	return recordBits(t, d, placement{}, slices.DeleteFunc(scenariosOf(d), func(s scenario) bool { return s.name == "Frozen" }))
 }
 
 // recordBits runs scenarios on one lane, so that leftovers of one scenario may affect the next.
