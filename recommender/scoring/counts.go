@@ -69,6 +69,20 @@ type userCounts struct {
 	extras []ownExtras
 	row    map[int32]int // in items, own and extras
 	marks  []mark
+	// logs has the features of own once logsOf has computed them, from the copy in flat.
+	logs []float32
+	flat []float64
+}
+
+// logsOf returns the features of a row of own. Those of all rows together take little longer.
+func (c *userCounts) logsOf(row int) []float32 {
+	if len(c.logs) == 0 {
+		for i := range c.own {
+			c.flat = append(c.flat, c.own[i][:]...)
+		}
+		c.logs = appendManyLogs(c.logs, c.flat)
+	}
+	return c.logs[row*ownFeatures:][:ownFeatures]
 }
 
 // ownExtras is what a user's item has beside its features.
@@ -113,7 +127,7 @@ func (c *userCounts) count(q *dataset.Sequence, positive []bool, types *ActionTy
 		c.row = map[int32]int{}
 	}
 	clear(c.row)
-	*c = userCounts{items: c.items[:0], own: c.own[:0], extras: c.extras[:0], row: c.row, marks: c.marks[:0]}
+	*c = userCounts{items: c.items[:0], own: c.own[:0], extras: c.extras[:0], row: c.row, marks: c.marks[:0], logs: c.logs[:0], flat: c.flat[:0]}
 
 	var weights [scales]float64
 	var ignored []int32

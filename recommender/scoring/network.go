@@ -141,6 +141,7 @@ type inputs struct {
 	pairs             []pair    // by row of own
 	itemSlots         []float32 // by row of items; without them, the trends lack the slots' part
 	marks             []pairMark
+	skipsTrends       bool // only the pairs read the items
 }
 
 type pair struct {
@@ -154,7 +155,7 @@ func (in *inputs) addPair(u *userCounts, row int, user, item int32) {
 		m := &u.marks[i]
 		in.marks = append(in.marks, pairMark{pair: int32(len(in.pairs)), slot: int32(m.slot), features: m.describe()})
 	}
-	in.own = appendLogs(in.own, u.own[row][:]...)
+	in.own = append(in.own, u.logsOf(row)...)
 	in.pairs = append(in.pairs, pair{user, item, u.extras[row].hasCore})
 }
 
@@ -166,23 +167,29 @@ type pass struct {
 }
 
 func (p *pass) forward(n *Network, in *inputs) {
-	p.trends.in.reset(len(in.items)/itemFeatures, itemFeatures)
+	p.trends.in.resize(len(in.items)/itemFeatures, itemFeatures)
 	n.normalize(&p.trends.in, in.items, firstItemFeature, itemFeatures)
-	trendNet.forward(n.Params, &p.trends)
-	trendLine.addOutput(n.Params, &p.trends.in, &p.trends.out)
+	if !in.skipsTrends {
+		trendNet.forward(n.Params, &p.trends)
+		trendLine.addOutput(n.Params, &p.trends.in, &p.trends.out)
+	}
 
 	p.gates.in.reset(len(in.users)/userFeatures, userFeatures)
 	n.normalize(&p.gates.in, in.users, firstUserFeature, userFeatures)
 	gateNet.forward(n.Params, &p.gates)
 
-	p.own.in.reset(len(in.pairs), allFeatures)
+	p.own.in.resize(len(in.pairs), allFeatures)
 	n.normalize(&p.own.in, in.own, 0, ownFeatures)
-	for row, x := range in.pairs {
-		for k := range itemFeatures {
-			*p.own.in.at(row, firstItemFeature+k) = *p.trends.in.at(int(x.item), k)
+	for k := range itemFeatures {
+		to, from := p.own.in.column(firstItemFeature+k), p.trends.in.column(k)
+		for row, x := range in.pairs {
+			to[row] = from[x.item]
 		}
-		for k := range userFeatures {
-			*p.own.in.at(row, firstUserFeature+k) = *p.gates.in.at(int(x.user), k)
+	}
+	for k := range userFeatures {
+		to, from := p.own.in.column(firstUserFeature+k), p.gates.in.column(k)
+		for row, x := range in.pairs {
+			to[row] = from[x.user]
 		}
 	}
 	ownNet.forward(n.Params, &p.own)

@@ -7,6 +7,7 @@ import (
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/ringleader-dev/ringleader/internal/rowsum"
+	"github.com/ringleader-dev/ringleader/recommender/scoring/internal/elementwise"
 )
 
 // table holds values by column, so that vector instructions run along the rows. A row's result then
@@ -18,8 +19,13 @@ type table struct {
 
 // reset sets the size, and all values to 0.
 func (t *table) reset(rows, columns int) {
-	t.rows, t.data = rows, slices.Grow(t.data[:0], rows*columns)[:rows*columns]
+	t.resize(rows, columns)
 	clear(t.data)
+}
+
+// resize sets the size, and leaves any values.
+func (t *table) resize(rows, columns int) {
+	t.rows, t.data = rows, slices.Grow(t.data[:0], rows*columns)[:rows*columns]
 }
 
 func (t *table) column(k int) []float64 { return t.data[k*t.rows:][:t.rows] }
@@ -78,16 +84,24 @@ type activations struct{ in, hidden, slopes, out, dOut, dHidden table }
 // forward computes a.out from a.in, and clears a.dOut.
 func (p perceptron) forward(params []float64, a *activations) {
 	a.hidden.reset(a.in.rows, p.hidden.outputs)
-	a.slopes.reset(a.in.rows, p.hidden.outputs)
+	a.slopes.resize(a.in.rows, p.hidden.outputs)
 	a.out.reset(a.in.rows, p.output.outputs)
 	a.dOut.reset(a.in.rows, p.output.outputs)
 	p.hidden.addOutput(params, &a.in, &a.hidden)
-	for i, x := range a.hidden.data {
-		r := 1 / math.Sqrt(1+x*x)
-		gate := (1 + x*r) / 2
-		a.hidden.data[i], a.slopes.data[i] = x*gate, gate+x*r*r*r/2
-	}
+	activateAll(a.hidden.data, a.slopes.data)
 	p.output.addOutput(params, &a.hidden, &a.out)
+}
+
+func activate(x float64) (y, slope float64) {
+	r := 1 / math.Sqrt(1+x*x)
+	gate := (1 + x*r) / 2
+	return x * gate, gate + x*r*r*r/2
+}
+
+func activateAll(values, slopes []float64) {
+	for i := elementwise.Activate(values, slopes); i < len(values); i++ {
+		values[i], slopes[i] = activate(values[i])
+	}
 }
 
 // backward adds the gradient that follows from a.dOut.

@@ -19,9 +19,9 @@ type Profile struct {
 // reading is the part of a profile that depends neither on the list nor on the towers.
 type reading struct {
 	gatesByList [listKinds][gateColumns]float64
-	related     [][2]float32 // by row of the relations
-	own         []int32      // the items of the history, ascending
-	ownScores   []float64    // nil if no list shows these items
+	related     *affinity
+	own         []int32   // the items of the history, ascending
+	ownScores   []float64 // nil if no list shows these items
 }
 
 // reader is the memory that Learned.Profile works in.
@@ -29,6 +29,7 @@ type reader struct {
 	counts userCounts
 	in     inputs
 	run    pass
+	sorter itemSorter
 }
 
 var readers = sync.Pool{New: func() any { return new(reader) }}
@@ -44,11 +45,11 @@ func (l *Learned) Profile(history *dataset.Sequence, newOnly bool) *Profile {
 	defer readers.Put(memory)
 	u := &memory.counts
 	u.count(history, l.Positive, l.network.Types, atMS)
-	r := &reading{own: slices.Clone(u.items), related: make([][2]float32, len(l.relations.items))}
-	slices.Sort(r.own)
+	r := &reading{own: memory.sorter.sortUnique(slices.Clone(u.items))}
 
 	in := &memory.in
 	*in = inputs{users: appendLogs(in.users[:0], u.total[:]...), items: in.items[:0], own: in.own[:0], pairs: in.pairs[:0], marks: in.marks[:0]}
+	in.skipsTrends = true
 	showsOwn := !newOnly && !l.LeaveOut
 	if showsOwn {
 		for place, item := range r.own {
@@ -64,10 +65,7 @@ func (l *Learned) Profile(history *dataset.Sequence, newOnly bool) *Profile {
 		r.gatesByList[list] = memory.run.gatesOf(0, list)
 	}
 
-	related := l.relations.relate(u)
-	for row, item := range l.relations.items {
-		r.related[row] = related.featuresOf(item)
-	}
+	r.related = l.relations.relate(u)
 	return l.weighReading(r, newOnly)
 }
 
@@ -123,11 +121,10 @@ func (p *Profile) Bonus(item int32) float64 {
 }
 
 func (p *Profile) relatedBonus(item int32) float64 {
-	row := p.learned.relations.row[item]
-	if row < 0 {
+	if p.related.row[item] < 0 {
 		return 0
 	}
-	return scoreRelated(&p.gates, p.related[row])
+	return scoreRelated(&p.gates, p.related.featuresOf(item))
 }
 
 func (p *Profile) ownBonus(place int) float64 {

@@ -57,6 +57,7 @@ func (r *Related) countPairs(users iter.Seq[dataset.Sequence], positive []bool, 
 		gram.SetSym(i, i, relatedPenalty)
 	}
 	var rows []int32
+	var sorter itemSorter
 	for q := range users {
 		rows = rows[:0]
 		for _, item := range positivesOf(&q, positive, 0, atMS) {
@@ -64,8 +65,7 @@ func (r *Related) countPairs(users iter.Seq[dataset.Sequence], positive []bool, 
 				rows = append(rows, row)
 			}
 		}
-		slices.Sort(rows)
-		addPairs(gram, slices.Compact(rows))
+		addPairs(gram, sorter.sortUnique(rows))
 	}
 	return gram
 }

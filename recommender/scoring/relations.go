@@ -60,32 +60,33 @@ func fitRelations(d *dataset.Dataset, c *itemCounts, scale int) (_ *relations, e
 
 // affinity holds how much a user's items speak for each of the related items.
 type affinity struct {
-	row   []int32
-	sums  []float32 // 2 x related items
-	total float64   // weight of the history
+	row      []int32
+	features []float32 // 2 x related items
 }
 
 func (r *relations) relate(u *userCounts) *affinity {
 	n := 2 * len(r.items)
-	a := &affinity{row: r.row, sums: make([]float32, n), total: 1e-6}
-	sum := rowsum.Adder[float32]{Sum: a.sums}
+	a := &affinity{row: r.row, features: make([]float32, n)}
+	total := 1e-6 // weight of the history
+	sum := rowsum.Adder[float32]{Sum: a.features}
 	for k, item := range u.items {
 		if u.own[k][scales-1] == 0 {
 			continue
 		}
 		x := exp2(-u.own[k][ownLastAge] / (24 * HalfLifeDays))
-		if a.total += x; r.row[item] >= 0 {
+		if total += x; r.row[item] >= 0 {
 			sum.Add(float32(x), r.weights[int(r.row[item])*n:])
 		}
 	}
 	sum.Flush()
+	appendAsinhs(a.features[:0], a.features[:n/2], relationGain, 1)
+	appendAsinhs(a.features[:n/2], a.features[n/2:], relationGain, total)
 	return a
 }
 
 func (a *affinity) featuresOf(item int32) (features [2]float32) {
 	if row := int(a.row[item]); row >= 0 {
-		features[0] = float32(asinh(relationGain * float64(a.sums[row])))
-		features[1] = float32(asinh(relationGain * float64(a.sums[len(a.sums)/2+row]) / a.total))
+		features = [2]float32{a.features[row], a.features[len(a.features)/2+row]}
 	}
 	return features
 }

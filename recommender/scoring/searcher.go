@@ -45,6 +45,7 @@ type Searcher struct {
 	*Search
 	multiplier *multiplier // nil if the search has no blocks
 	users      []float32
+	sorter     itemSorter
 	races      [MaxQueries]race
 	found      [MaxQueries]Shortlist
 	heads      [][]float64 // products with the head, by query
@@ -128,8 +129,7 @@ func (r *race) competes(item int32) bool {
 
 func (x *Searcher) beginRace(r *race, q Query) {
 	*r = race{own: append(r.own[:0], q.Own...), blocked: q.Blocked, best: r.best[:0], contenders: r.contenders[:0]}
-	slices.Sort(r.own)
-	r.own = slices.DeleteFunc(slices.Compact(r.own), func(item int32) bool { return !x.has(item) })
+	r.own = slices.DeleteFunc(x.sorter.sortUnique(r.own), func(item int32) bool { return !x.has(item) })
 	switch scale := x.longest * measureLength(q.User); {
 	case scale == 0:
 		x.listTies(r, q.Count)
@@ -238,10 +238,9 @@ func raiseLowest(heap []float32, x float32) {
 // makeShortlist merges the head with the query's own items and its contenders.
 func (x *Searcher) makeShortlist(l *Shortlist, user []float32, r *race, products []float64) {
 	r.contenders = append(r.contenders, r.own...)
-	slices.Sort(r.contenders)
 	*l = Shortlist{Items: l.Items[:0], Products: l.Products[:0]}
 	head := x.head
-	for _, item := range slices.Compact(r.contenders) {
+	for _, item := range x.sorter.sortUnique(r.contenders) {
 		n := 0
 		for n < len(head) && head[n] < item {
 			n++
