@@ -5,6 +5,7 @@ package importer_test
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -45,6 +46,8 @@ func noError(t *testing.T, err error) {
 // storedWindow has the requests of a data set's window, as a new ranker reads them.
 type storedWindow struct {
 	log      *impressions.Log
+	counts   *impressions.ItemCounts
+	packer   *impressions.Packer
 	reader   *impressions.Reader
 	examples []impressions.Example
 }
@@ -61,11 +64,11 @@ func openWindow(t *testing.T, d *dataset.Dataset) (w storedWindow) {
 	noError(t, err)
 	e.Scales = slices.Repeat([]dataset.Scale{{Deviation: 1}}, len(e.Counters))
 	e.Coverage = nil
-	counts, err := w.log.CountItems(t.Context(), r.StartMS)
+	w.counts, err = w.log.CountItems(t.Context(), r.StartMS)
 	noError(t, err)
-	packer, err := w.log.NewPacker(e, 1000, counts)
+	w.packer, err = w.log.NewPacker(e, 1000, w.counts)
 	noError(t, err)
-	w.reader, err = w.log.NewReader(packer, r.Users[len(r.Users)-1].Name)
+	w.reader, err = w.log.NewReader(w.packer, r.Users[len(r.Users)-1].Name)
 	noError(t, err)
 	for _, users := range w.log.SampleUsers(math.MaxInt, true) {
 		g, err := w.log.LoadRequests(t.Context(), users, r.StartMS, r.UntilMS)
@@ -82,6 +85,34 @@ func (w storedWindow) pack(x impressions.Example) *impressions.Batch {
 	b.Reset()
 	w.reader.AddExample(b, x, impressions.Showing{View: impressions.View{KnownMS: x.TimeMS()}, AsOf: x})
 	return b
+}
+
+// The pages have known, new and unknown items, and go back and forth in time.
+func TestCachedCountersAreTheSame(t *testing.T) {
+	t.Parallel()
+	d := imported(t, pageOptions(t, pageRows))
+	w, rng := openWindow(t, d), rand.New(rand.NewPCG(1, 2))
+	cached := w.packer.WithCache()
+	users, err := w.log.CountAllUsers(t.Context(), w.counts)
+	noError(t, err)
+	var got, want impressions.Batch
+	for range 100 {
+		timeMS := pagelog.StartMS + rng.Int64N(9*pagelog.DayMS)
+		for range 3 {
+			page := impressions.Page{TimeMS: timeMS + rng.Int64N(60_000)}
+			page.User = users.FindUser(-1, dataset.Sequence{})
+			for range 20 {
+				page.Item = append(page.Item, rng.Int32N(int32(d.ForRanker().Meta().Items+1))-1)
+			}
+			got.Reset()
+			want.Reset()
+			cached.Add(&got, &page, impressions.View{KnownMS: page.TimeMS})
+			w.packer.Add(&want, &page, impressions.View{KnownMS: page.TimeMS})
+			if len(want.Counters) == 0 || !slices.Equal(got.Counters, want.Counters) || !slices.Equal(got.Item, want.Item) {
+				t.Fatalf("items %v have the counters %v, want %v with %v", got.Item, got.Counters, want.Item, want.Counters)
+			}
+		}
+	}
 }
 
 // listStored returns the impressions of the ranker's window by their keys.

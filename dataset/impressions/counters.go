@@ -124,6 +124,20 @@ func (c counterLayout) countAll() int {
 func (c counterLayout) ageAt() int     { return c.countAll() - 2 }
 func (c counterLayout) newItemAt() int { return c.countAll() - 1 }
 
+// listItemCounters returns the indices of the counters that describe an impression's item.
+func (c counterLayout) listItemCounters() (indices []int) {
+	for k := range c.countTotals() {
+		indices = append(indices, k)
+	}
+	if !c.isHourly {
+		return indices
+	}
+	for k := range fadingCount {
+		indices = append(indices, 2*c.countTotals()+k)
+	}
+	return append(indices, c.newItemAt())
+}
+
 // eachCounter calls use with the index and the unscaled value of each of an owner's counters.
 func (c counterLayout) eachCounter(o owner, f *facts, use func(i int, x float64)) {
 	at, weight := int(o)*c.countTotals(), [...]float64{theItem: itemWeight, theUser: userWeight}[o]

@@ -13,6 +13,8 @@ import (
 type ItemFeatures struct {
 	// These are the indices of the columns among the numbers, and among the categories.
 	numberColumns, categoryColumns []int
+	// These are their inverses, see placeOf.
+	numberPlaces, categoryPlaces []int
 
 	numbers    []float32 // items x numberColumns
 	categories []int32   // items x categoryColumns
@@ -31,9 +33,28 @@ func listCatalogueColumns(columns []dataset.ArchiveColumn) (indices []int) {
 func newItemFeatures(numberColumns, categoryColumns []int, items int) *ItemFeatures {
 	return &ItemFeatures{
 		numberColumns: numberColumns, categoryColumns: categoryColumns,
+		numberPlaces: invertColumns(numberColumns), categoryPlaces: invertColumns(categoryColumns),
 		numbers:    slices.Repeat([]float32{dataset.MissingNumber()}, items*len(numberColumns)),
 		categories: make([]int32, items*len(categoryColumns)),
 	}
+}
+
+func invertColumns(ascending []int) (places []int) {
+	for k, column := range ascending {
+		for len(places) < column {
+			places = append(places, -1)
+		}
+		places = append(places, k)
+	}
+	return places
+}
+
+// placeOf returns the place of a column in the table's rows, or -1 if the table lacks it.
+func placeOf(places []int, column int) int {
+	if column < 0 || column >= len(places) {
+		return -1
+	}
+	return places[column]
 }
 
 func (t *ItemFeatures) hasColumns() bool { return len(t.numberColumns)+len(t.categoryColumns) > 0 }
@@ -47,7 +68,7 @@ func (t *ItemFeatures) rowOf(item int32) (numbers []float32, categories []int32)
 // Supplies tells whether the table has a feature. The numbers come first among the features, and
 // there are so many of them.
 func (t *ItemFeatures) Supplies(feature, numbers int) bool {
-	return slices.Contains(t.numberColumns, feature) || slices.Contains(t.categoryColumns, feature-numbers)
+	return placeOf(t.numberPlaces, feature) >= 0 || placeOf(t.categoryPlaces, feature-numbers) >= 0
 }
 
 // FillIn sets some features of an impression to the values of its item. numbers and categories have
@@ -56,9 +77,9 @@ func (t *ItemFeatures) Supplies(feature, numbers int) bool {
 func (t *ItemFeatures) FillIn(item int32, features []int, numbers []float32, categories []int32) {
 	ownNumbers, ownCategories := t.rowOf(item)
 	for _, f := range features {
-		if k, found := slices.BinarySearch(t.numberColumns, f); found {
+		if k := placeOf(t.numberPlaces, f); k >= 0 {
 			numbers[f] = ownNumbers[k]
-		} else if k, found := slices.BinarySearch(t.categoryColumns, f-len(numbers)); found {
+		} else if k := placeOf(t.categoryPlaces, f-len(numbers)); k >= 0 {
 			categories[f-len(numbers)] = ownCategories[k]
 		}
 	}

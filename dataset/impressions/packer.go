@@ -73,7 +73,8 @@ type Packer struct {
 	positive   []bool
 	newItem    int32
 	rowOffsets []int32
-	blankRows  []int32 // by category: the row of a missing value
+	blankRows  []int32       // by category: the row of a missing value
+	cache      *counterCache // may be nil
 }
 
 // NewPacker returns a packer for a ranker that reads a number of past actions. counts is nil only
@@ -125,7 +126,10 @@ func (p *Packer) Add(b *Batch, page *Page, view View) (replaced []int) {
 
 // isNew tells whether a server with the counts up to an hour might not have an item. The ranker
 // must then do without all that the data set knows about it.
-func (p *Packer) isNew(item, hour int32) bool { return p.isHourly && !p.counts.isKnown(item, hour) }
+func (p *Packer) isNew(item, hour int32) bool {
+	// The cache has only known items, and the one that stands for all new ones.
+	return p.isHourly && (item == p.newItem || !p.cache.hasItem(item, hour)) && !p.counts.isKnown(item, hour)
+}
 
 func (p *Packer) hideItem(b *Batch, impression int, fromCatalogue []int) {
 	b.Item[impression] = p.newItem
@@ -156,6 +160,10 @@ func (p *Packer) appendCounters(b *Batch, page *Page, items []int32, hour int32)
 		setCounter(p.layout.ageAt(), measureAge(page.TimeMS-int64(hour)*hourMS))
 	}
 	for _, item := range items {
+		if p.cache.readCounters(row, item, hour) {
+			b.Counters = append(b.Counters, row...)
+			continue
+		}
 		ofItem := p.counts.readItem(item, hour)
 		p.layout.eachCounter(theItem, &ofItem, setCounter)
 		if p.isHourly {
@@ -165,6 +173,7 @@ func (p *Packer) appendCounters(b *Batch, page *Page, items []int32, hour int32)
 			}
 			setCounter(p.layout.newItemAt(), isNew)
 		}
+		p.cache.keepCounters(row, item, hour)
 		b.Counters = append(b.Counters, row...)
 	}
 }

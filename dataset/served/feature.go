@@ -164,7 +164,10 @@ func scanShortDecimal(text []byte) (x float64, length int) {
 	if digits == 0 || digits+decimals > exactDigits {
 		return 0, 0
 	}
-	if x = float64(whole) / powersOfTen[decimals]; isNegative {
+	if x = float64(whole); decimals > 0 {
+		x /= powersOfTen[decimals]
+	}
+	if isNegative {
 		x = -x
 	}
 	return x, length

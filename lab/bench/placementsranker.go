@@ -146,10 +146,10 @@ func fetchAnswer(ctx context.Context, url string, body []byte) (*server.Response
 func findLargestDifference(got, want *server.Response) (largest float64) {
 	labels := map[string]map[string]float64{}
 	for _, item := range got.Items {
-		labels[item.Item] = item.Labels
+		labels[item.Item] = item.Labels.ByName()
 	}
 	for _, item := range want.Items {
-		for label, p := range item.Labels {
+		for label, p := range item.Labels.ByName() {
 			largest = max(largest, math.Abs(labels[item.Item][label]-p))
 		}
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"reflect"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"github.com/go-json-experiment/json"
@@ -61,12 +63,27 @@ func (b *countedBody) Read(to []byte) (int, error) {
 	return n, err
 }
 
+// buffers has the memory for the texts of requests and answers.
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+func takeBuffer() *bytes.Buffer { return buffers.Get().(*bytes.Buffer) }
+
+// returnBuffer leaves an unusually large buffer to the garbage collector.
+func returnBuffer(b *bytes.Buffer) {
+	if b.Reset(); b.Cap() <= 4<<20 {
+		buffers.Put(b)
+	}
+}
+
 // bodyOptions accept what the standard library's first decoder accepts, apart from unknown fields.
 var bodyOptions = json.JoinOptions(json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true),
 	jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
 func decodeBody(w http.ResponseWriter, r *http.Request, limit int64, request any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	buffer := takeBuffer()
+	defer returnBuffer(buffer) // the decoder copies what it keeps
+	_, err := buffer.ReadFrom(http.MaxBytesReader(w, r.Body, limit))
+	body := buffer.Bytes()
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return refuse(http.StatusRequestEntityTooLarge, "the request has more than %d bytes", limit)

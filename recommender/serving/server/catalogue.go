@@ -28,6 +28,7 @@ type catalogue struct {
 	asOfMS     int64
 	presentMS  int64 // asOfMS, unless stray timestamps decide that
 	items      map[string]int32
+	ids        []string // by item, without those that only a ranker knows
 	// places where items are shown; nil: the data set has no ranking requests
 	surfaces []string
 	// The server has a model that finds items, and one that ranks them.
@@ -63,6 +64,7 @@ func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
 		id, _, interest := d.Item(i)
 		c.items[id], c.interests[interest] = int32(i), append(c.interests[interest], int32(i))
 		c.itemSpelling.Add(id)
+		c.ids = append(c.ids, id)
 	}
 	for u := range c.meta.Users {
 		c.userSpelling.Add(d.User(u).ID)
@@ -100,6 +102,9 @@ func (c *catalogue) listShown() []string {
 }
 
 func (c *catalogue) itemID(i int32) string {
+	if int(i) < len(c.ids) {
+		return c.ids[i]
+	}
 	id, _, _ := c.data.Item(int(i))
 	return id
 }

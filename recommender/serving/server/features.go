@@ -25,7 +25,11 @@ type featureTable struct {
 	position string
 	// byNumber has the row of each number that is the value of a category, by category.
 	byNumber []map[float64]int32
+	// byCode has findRow of the first whole numbers, which most categories use as their values.
+	byCode [][smallCodes]int32
 }
+
+const smallCodes = 256
 
 func readFeatureTable(ctx context.Context, log *impressions.Log, e *dataset.Encoding) (_ *featureTable, err error) {
 	t := &featureTable{encoding: cmp.Or(e.Features, &dataset.FeatureEncoding{}), indices: map[string]int{}}
@@ -45,6 +49,12 @@ func readFeatureTable(ctx context.Context, log *impressions.Log, e *dataset.Enco
 			}
 		}
 		t.byNumber = append(t.byNumber, rows)
+	}
+	t.byCode = make([][smallCodes]int32, len(t.byNumber))
+	for category := range t.byCode {
+		for code := range smallCodes {
+			t.byCode[category][code] = t.findRow(category, float64(code), "")
+		}
 	}
 	t.items, err = log.ReadItemFeatures(ctx, e.Features)
 	return t, err
@@ -109,6 +119,10 @@ func (t *featureTable) encodeFeature(f int, sent *served.Feature) *encodedFeatur
 	e.rows = make([]int32, len(sent.Numbers))
 	for i := range e.rows {
 		number, text := sent.Value(i)
+		if code := uint8(number); text == "" && math.Float64bits(float64(code)) == math.Float64bits(number) {
+			e.rows[i] = t.byCode[f-len(t.encoding.Numbers)][code]
+			continue
+		}
 		key := value{math.Float64bits(number), text}
 		row, isSeen := rows[key]
 		if !isSeen {
@@ -120,7 +134,7 @@ func (t *featureTable) encodeFeature(f int, sent *served.Feature) *encodedFeatur
 	return e
 }
 
-// appendFeatures appends the features of a query's items to a page. Each value comes from the
+// appendFeatures gives a page without features those of a query's items. Each value comes from the
 // query, or else from the catalogue, or else is the usual one. isDefault marks the last kind.
 func (t *featureTable) appendFeatures(r *impressions.Page, q *query) (isDefault []bool) {
 	e, items := t.encoding, q.found
@@ -148,6 +162,7 @@ func (t *featureTable) appendFeatures(r *impressions.Page, q *query) (isDefault 
 	}
 	r.Numbers = slices.Grow(r.Numbers, len(r.Item)*len(usualNumbers))
 	r.Categories = slices.Grow(r.Categories, len(r.Item)*len(usualRows))
+	places := make([]int, len(items))
 	for i := range items {
 		item := items[i].index
 		r.Numbers = append(r.Numbers, usualNumbers...)
@@ -165,20 +180,28 @@ func (t *featureTable) appendFeatures(r *impressions.Page, q *query) (isDefault 
 				isDefault[f] = true
 			}
 		}
-		place := q.places[item]
-		for _, f := range sent {
-			values, at := q.features[f], 0
-			if values.isList {
-				at = place
-			}
-			if f < len(numbers) {
-				numbers[f] = float32(values.numbers[at])
-			} else {
-				rows[f-len(numbers)] = values.rows[at]
-			}
+		places[i] = q.places[item]
+	}
+	for _, f := range sent {
+		if values := q.features[f]; f < len(e.Numbers) {
+			writeColumn(r.Numbers, f, values.numbers, places, values.isList)
+		} else {
+			writeColumn(r.Categories, f-len(e.Numbers), values.rows, places, values.isList)
 		}
 	}
 	return isDefault
+}
+
+// writeColumn fills a column of a table that has a row for each place. Without a list, all rows get
+// the first value.
+func writeColumn[To float32 | int32, From float64 | int32](table []To, column int, values []From, places []int, isList bool) {
+	stride := len(table) / max(len(places), 1)
+	for i, place := range places {
+		if !isList {
+			place = 0
+		}
+		table[i*stride+column] = To(values[place])
+	}
 }
 
 func (t *featureTable) listNames(has func(f int) bool) (names []string) {

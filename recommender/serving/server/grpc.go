@@ -179,8 +179,11 @@ func writeCall(r *Response) *servingpb.RecommendResponse {
 		Data: r.Data, AsOfMs: r.AsOfMS, Popular: r.Popular, DefaultFeatures: r.DefaultFeatures, RecentActionsMissing: r.RecentActionsMissing,
 		Request: r.Request, Experiment: r.Experiment, Arm: r.Arm, IgnoredFeatures: r.IgnoredFeatures,
 	}
-	for _, i := range r.Items {
-		item := &servingpb.Recommendation{Item: i.Item, Score: i.Score, Text: i.Text, Had: int32(i.Had), FoundAt: int32(i.FoundAt), Labels: i.Labels}
+	items := make([]servingpb.Recommendation, len(r.Items))
+	out.Items = make([]*servingpb.Recommendation, 0, len(items))
+	for k, i := range r.Items {
+		items[k] = servingpb.Recommendation{Item: i.Item, Score: i.Score, Text: i.Text, Had: int32(i.Had), FoundAt: int32(i.FoundAt), Labels: i.Labels.ByName()}
+		item := &items[k]
 		for _, b := range i.Because {
 			item.Because = append(item.Because, &servingpb.Reason{Item: b.Item, Text: b.Text, Similarity: b.Similarity, Times: int32(b.Times)})
 		}

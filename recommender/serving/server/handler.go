@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
@@ -115,9 +117,19 @@ func (s *server) readAndRecommend(w http.ResponseWriter, r *http.Request) (*Resp
 
 func writeJSON(w http.ResponseWriter, status int, value any) {
 	w.Header().Set("Content-Type", "application/json")
+	// One write takes fewer system calls than a stream.
+	text := takeBuffer()
+	defer returnBuffer(text)
+	_ = json.MarshalWrite(text, value, answerOptions) // fails only for numbers that are not finite
+	text.WriteByte('\n')
+	w.Header().Set("Content-Length", strconv.Itoa(text.Len()))
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(value) // fails only if the client has gone
+	_, _ = w.Write(text.Bytes()) // fails only if the client has gone
 }
+
+// answerOptions write texts as the standard library's first encoder does.
+var answerOptions = json.JoinOptions(jsontext.EscapeForHTML(true), jsontext.EscapeForJS(true),
+	jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
 
 // writeError answers with the status of an error, and counts the error.
 func (s *server) writeError(w http.ResponseWriter, r *http.Request, err error) {

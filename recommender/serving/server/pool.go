@@ -60,9 +60,11 @@ type worker struct {
 	search *scoring.Searcher
 	batch  dataset.Batch
 	// for the rankers
-	scorers   []*model.Scorer // by arm
-	embedders []model.Towers  // by arm, of sorter.embedder
+	scorers   []*model.Scorer       // by arm
+	embedders []model.Towers        // by arm, of sorter.embedder
+	packers   []*impressions.Packer // by arm
 	requests  impressions.Batch
+	page      impressions.Page // only for its memory
 }
 
 // startPool loads the models onto the device, and prepares a worker for each lane.
@@ -114,6 +116,7 @@ func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool
 // addWorker adds the worker of a lane, also after an error, so that close releases its memory.
 func (p *pool) addWorker(s *server, lane int) (err error) {
 	w := &worker{pool: p, scorers: make([]*model.Scorer, len(p.rankers)), embedders: make([]model.Towers, len(p.rankers))}
+	w.packers = make([]*impressions.Packer, len(p.rankers))
 	p.workers = append(p.workers, w)
 	if r := p.retriever; r != nil {
 		w.towers = r.towers.Towers[lane]
@@ -127,6 +130,10 @@ func (p *pool) addWorker(s *server, lane int) (err error) {
 		if err == nil && s.Host != nil {
 			err = w.scorers[arm].PlaceInput(s.Host, r.Params, s.Placement)
 		}
+		if err == nil {
+			w.scorers[arm].Freeze()
+		}
+		w.packers[arm] = r.Packer.WithCache()
 		if r.embedder != nil {
 			w.embedders[arm] = r.embedder.Towers[lane]
 		}

@@ -49,7 +49,10 @@ func (w *worker) selectItems(q *query, list scoring.Shortlist) (best []Recommend
 
 // describeFound returns the response with the items of a query.
 func (w *worker) describeFound(q *query) *Response {
-	r := &Response{Items: append([]Recommendation{}, q.found...), Actions: len(q.past.Item), Unknown: q.unknown}
+	r := &Response{Items: q.found, Actions: len(q.past.Item), Unknown: q.unknown}
+	if r.Items == nil {
+		r.Items = []Recommendation{}
+	}
 	r.DefaultFeatures, r.IgnoredFeatures = q.defaults, q.ignored
 	if w.experiment != nil {
 		r.Experiment, r.Arm = w.experiment.Name, w.nameArm(q.arm)

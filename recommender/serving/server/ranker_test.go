@@ -85,7 +85,7 @@ func TestRankerScores(t *testing.T) {
 		s.catalogue.asOfMS = row.timeMS - 1
 		answer := mustRecommend(t, s, Request{User: row.user, Candidates: []string{row.item}, Surface: row.surface})
 		for l, label := range s.Data.Meta().Ranking.Labels {
-			if got := answer.Items[0].Labels[label]; math.Abs(got-row.labels[l]) > 1e-6 {
+			if got := answer.Items[0].Labels.ByName()[label]; math.Abs(got-row.labels[l]) > 1e-6 {
 				t.Errorf("%+v: %s has the probability %v", row, label, got)
 			}
 		}
@@ -130,7 +130,7 @@ func TestRankerSortsFound(t *testing.T) {
 		t.Errorf("%d items, want %d, sorted: %+v", len(all.Items), items, all)
 	}
 	for _, i := range all.Items {
-		if found[i.FoundAt-1] != i.Item || i.Score != i.Labels["click"] {
+		if found[i.FoundAt-1] != i.Item || i.Score != i.Labels.ByName()["click"] {
 			t.Errorf("%+v: the search has %s at this place", i, found[i.FoundAt-1])
 		}
 	}

@@ -75,26 +75,26 @@ type Response struct {
 	AsOfMS int64  `json:"as_of_ms"`
 	// Popular says that the user has no known item, so that the items were found by their recent
 	// popularity.
-	Popular bool `json:"popular,omitempty"`
+	Popular bool `json:"popular,omitzero"`
 	// training step of the model that finds items, and digest of its state; absent without it
-	Step  ringleader.Step `json:"step,omitempty"`
-	State string          `json:"state,omitempty"`
+	Step  ringleader.Step `json:"step,omitzero"`
+	State string          `json:"state,omitzero"`
 	// the same of the ranker, if the server has one
-	RankerStep  ringleader.Step `json:"ranker_step,omitempty"`
-	RankerState string          `json:"ranker_state,omitempty"`
+	RankerStep  ringleader.Step `json:"ranker_step,omitzero"`
+	RankerState string          `json:"ranker_state,omitzero"`
 	// DefaultFeatures names the features for which the ranker has read the median or the commonest
 	// value, for all items or for some: the request omits them, or has a value that the training
 	// did not have.
 	DefaultFeatures []string `json:"default_features,omitempty"`
 	// RecentActionsMissing says that the store of recent actions has failed or was too slow, so
 	// that the answer is made without them.
-	RecentActionsMissing bool `json:"recent_actions_missing,omitempty"`
+	RecentActionsMissing bool `json:"recent_actions_missing,omitzero"`
 	// IgnoredFeatures names the features of the request that the ranker does not read.
 	IgnoredFeatures []string `json:"ignored_features,omitempty"`
 	// Request is the id of the page, if the server has a served log or the request has an id.
-	Request    string `json:"request,omitempty"`
-	Experiment string `json:"experiment,omitempty"`
-	Arm        string `json:"arm,omitempty"`
+	Request    string `json:"request,omitzero"`
+	Experiment string `json:"experiment,omitzero"`
+	Arm        string `json:"arm,omitzero"`
 
 	page *served.Page // without its id; nil: nothing is logged
 }
@@ -103,13 +103,13 @@ type Response struct {
 type Recommendation struct {
 	Item    string   `json:"item"`
 	Score   float64  `json:"score"`
-	Text    string   `json:"text,omitempty"`
-	Had     int      `json:"had,omitempty"`     // number of the user's actions with this item
+	Text    string   `json:"text,omitzero"`
+	Had     int      `json:"had,omitzero"`      // number of the user's actions with this item
 	Because []Reason `json:"because,omitempty"` // the nearest other items of the user's actions
 	// FoundAt is the place from 1 that the item had before the ranker sorted the items, and Labels
 	// has the probability of each label. Both need a ranker.
-	FoundAt int                `json:"found_at,omitempty"`
-	Labels  map[string]float64 `json:"labels,omitempty"`
+	FoundAt int    `json:"found_at,omitzero"`
+	Labels  Labels `json:"labels,omitempty"`
 
 	index int32
 }
@@ -295,6 +295,7 @@ func (c *catalogue) keepInterests(q *query, interests []string) error {
 // listCandidates returns the candidates that may be recommended, in the order of the request.
 func (q *query) listCandidates() (list []Recommendation) {
 	done := make(map[int32]bool, len(q.hidden)+len(q.allowed))
+	list = make([]Recommendation, 0, len(q.allowed))
 	for _, i := range q.hidden {
 		done[i] = true
 	}
