@@ -155,7 +155,8 @@ func joinClusters(squares []float64, members [][]int, a, b int) {
 	members[b] = nil
 }
 
-func squaredDistances(items [][]float32) []float64 {
+// measurePlainly returns the squared distances of all pairs of items.
+func measurePlainly(items [][]float32) []float64 {
 	n := len(items)
 	squares := make([]float64, n*n)
 	for i := range n {

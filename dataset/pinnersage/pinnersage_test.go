@@ -97,3 +97,16 @@ func TestAverageFollowsImportance(t *testing.T) {
 		}
 	}
 }
+
+func TestDistancesHaveThePlainBits(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for _, n := range []int{0, 1, 4, 31, 32, 33, 65, MaxItems} {
+		items, dim := make([][]float32, n), 1+rng.IntN(70)
+		for i := range n * dim {
+			items[i/dim] = append(items[i/dim], float32(rng.NormFloat64()))
+		}
+		if !slices.Equal(squaredDistances(items), measurePlainly(items)) {
+			t.Errorf("%d items of %d elements have other distances", n, dim)
+		}
+	}
+}
