@@ -22,6 +22,9 @@ const (
 // Writer writes the folder of a data set: users in the order of CompareUsers, items in the order of
 // their indices, the vectors, and dataset.json last. The same calls write the same bytes.
 type Writer struct {
+	// IsTemporary saves time instead of space, for a data set that is deleted after one use.
+	IsTemporary bool
+
 	dir   string
 	meta  Meta
 	parts int
@@ -103,7 +106,11 @@ func (w *Writer) makeRoom(n int64) (err error) {
 	}
 	if w.part == nil {
 		name := filepath.Join(w.dir, filepath.FromSlash(partName(w.parts)))
-		if w.part, err = table.Create(name, w.sequenceColumns()); err != nil {
+		create := table.Create
+		if w.IsTemporary {
+			create = table.CreateTemporary
+		}
+		if w.part, err = create(name, w.sequenceColumns()); err != nil {
 			return err
 		}
 		w.parts++

@@ -27,6 +27,7 @@ type growth struct {
 	evalDays    float64 // 0: as before
 	keepDays    float64 // 0: all
 	findsStrays bool
+	isTemporary bool // see dataset.Writer
 
 	retire, restore []string       // ids of items; nil without a list
 	erased          dataset.Erased // now and on earlier days
@@ -107,6 +108,7 @@ func WriteWhole(ctx context.Context, data *dataset.Dataset, dir string, cutMS in
 	if err != nil {
 		return dataset.Meta{}, fmt.Errorf("add late items: %w", err)
 	}
+	g.isTemporary = true
 	g.cut = func(firstMS, lastMS int64) (int64, error) { return max(firstMS, min(cutMS, lastMS)), nil }
 	m, err := g.writeFolder(ctx, dir, func() []string { return data.Meta().Import })
 	if err != nil {
@@ -134,6 +136,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 	if err != nil {
 		return g.meta, err
 	}
+	w.IsTemporary = g.isTemporary
 	w.Trust(len(log.Items))
 	extension := standin.NewExtension(&g.meta, vectors, open)
 	err = g.writeUsers(ctx, w, log.Users, extension)

@@ -10,6 +10,7 @@ import (
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress"
 
 	"github.com/ringleader-dev/ringleader/internal/parquetfile"
 )
@@ -24,22 +25,31 @@ type Writer struct {
 
 // Create begins a file.
 func Create(path string, columns parquet.Group) (*Writer, error) {
+	return createWith(path, columns, &parquet.Zstd)
+}
+
+// CreateTemporary begins a file that is larger, but quicker to write and to read.
+func CreateTemporary(path string, columns parquet.Group) (*Writer, error) {
+	return createWith(path, columns, &parquet.Snappy)
+}
+
+func createWith(path string, columns parquet.Group, codec compress.Codec) (*Writer, error) {
 	f, err := os.Create(path)
 	if err != nil {
 		return nil, fmt.Errorf("write data set: %w", err)
 	}
-	t := newWriter(f, columns)
+	t := newWriter(f, columns, codec)
 	t.path, t.file = path, f
 	return t, nil
 }
 
-func newWriter(to io.Writer, columns parquet.Group) *Writer {
+func newWriter(to io.Writer, columns parquet.Group, codec compress.Codec) *Writer {
 	schema := parquet.NewSchema("table", columns)
 	t := &Writer{index: map[string]int{}}
 	for i, leaf := range schema.Columns() {
 		t.index[leaf[0]] = i
 	}
-	t.w = parquet.NewGenericWriter[any](to, parquetfile.WriterOptions(schema, parquet.Compression(&parquet.Zstd))...)
+	t.w = parquet.NewGenericWriter[any](to, parquetfile.WriterOptions(schema, parquet.Compression(codec))...)
 	return t
 }
 
@@ -149,7 +159,7 @@ func WriteFile(path string, rows int, fields ...Field) error {
 
 // Write is WriteFile for any destination.
 func Write(to io.Writer, rows int, fields ...Field) error {
-	t := newWriter(to, listColumns(fields))
+	t := newWriter(to, listColumns(fields), &parquet.Zstd)
 	return errors.Join(t.writeFields(rows, fields), t.w.Close())
 }
 
