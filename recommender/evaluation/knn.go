@@ -39,23 +39,72 @@ func newKNN(p *population, t *training, tie []float64) *knn {
 // listDistinct lists each of the items once, ascending.
 func listDistinct(items []int32) []int32 { return slices.Compact(slices.Sorted(slices.Values(items))) }
 
+// knnGroup scores turnMembers consecutive members together. If they share items with most training
+// users, as in a grocery, one pass over all lists then serves them all.
+type knnGroup struct {
+	*knn
+	first     int // member; -1 before the first group
+	histories [turnMembers][]int32
+	weights   [][turnMembers]float64 // x w, by training user
+	additions [turnMembers]int       // that each member needs alone
+	sums      [][turnMembers]float64 // x'(x w), by item; empty if the pass would not pay
+}
+
 // newWriter implements sparseScores.newWriter.
 func (k *knn) newWriter() func(int, *sheet) {
-	weight := make([]float64, len(k.ofUser)) // x w, by training user
+	g := &knnGroup{knn: k, first: -1, weights: make([][turnMembers]float64, len(k.ofUser))}
 	return func(member int, s *sheet) {
-		items, _ := k.p.pastPositives(member)
-		k.scoreHistory(listDistinct(items), weight, s)
+		if first := member - member%turnMembers; first != g.first {
+			g.readGroup(first)
+		}
+		g.addUsers(s, member-g.first)
+		k.finishScores(g.histories[member-g.first], s)
 	}
 }
 
-func (k *knn) scoreHistory(items []int32, weight []float64, s *sheet) {
-	clear(weight)
-	for _, h := range items {
-		for _, v := range k.ofItem[h] {
-			weight[v] += k.inverse[h]
+func (g *knnGroup) readGroup(first int) {
+	g.first, g.additions, g.sums = first, [turnMembers]int{}, g.sums[:0]
+	clear(g.weights)
+	for j := range min(turnMembers, len(g.p.members)-first) {
+		items, _ := g.p.pastPositives(first + j)
+		g.histories[j] = listDistinct(items)
+		for _, h := range g.histories[j] {
+			weights, w := g.weights, g.inverse[h]
+			for _, v := range g.ofItem[h] {
+				weights[v][j] += w
+			}
 		}
 	}
-	k.addUsers(s, weight)
+	alone, together := 0, len(g.ofItem)
+	for v, items := range g.ofUser {
+		together += len(items)
+		for j, w := range &g.weights[v] {
+			if w != 0 {
+				g.additions[j] += len(items)
+				alone += len(items)
+			}
+		}
+	}
+	if alone <= 2*together { // a step of the pass takes about as long as two single additions
+		return
+	}
+	for _, users := range g.ofItem {
+		g.sums = append(g.sums, sumWeights(g.weights, users))
+	}
+}
+
+// sumWeights keeps each sum in a register.
+func sumWeights(weights [][turnMembers]float64, users []int32) [turnMembers]float64 {
+	var a, b, c, d, e, f, g, h float64
+	for _, v := range users {
+		w := &weights[v]
+		a, b, c, d, e, f, g, h = a+w[0], b+w[1], c+w[2], d+w[3], e+w[4], f+w[5], g+w[6], h+w[7]
+	}
+	return [...]float64{a, b, c, d, e, f, g, h}
+}
+
+// finishScores turns the sums of a history's users into scores.
+func (k *knn) finishScores(items []int32, s *sheet) {
 	dst := s.scores
 	for i := range s.eachItem {
 		dst[i] *= k.inverse[i]
@@ -73,28 +122,28 @@ func (k *knn) scoreHistory(items []int32, weight []float64, s *sheet) {
 	}
 }
 
-// addUsers adds the weight of each training user to the user's items.
-func (k *knn) addUsers(s *sheet, weight []float64) {
-	additions := 0
-	for v := 0; v < len(weight) && additions <= len(s.scores); v++ {
-		if weight[v] != 0 {
-			additions += len(k.ofUser[v])
-		}
-	}
-	isDense := additions > len(s.scores)
+// addUsers adds the weight that each training user has for member j to the user's items. All ways
+// add in the order of the users, and give the same bits.
+func (g *knnGroup) addUsers(s *sheet, j int) {
+	scores, isDense := s.scores, g.additions[j] > len(s.scores)
 	if isDense {
 		s.fill()
 	}
-	scores := s.scores
-	for v, w := range weight {
-		switch {
+	if isDense && len(g.sums) > 0 {
+		for i := range scores {
+			scores[i] = g.sums[i][j]
+		}
+		return
+	}
+	for v, items := range g.ofUser {
+		switch w := g.weights[v][j]; {
 		case w == 0:
 		case isDense:
-			for _, i := range k.ofUser[v] {
+			for _, i := range items {
 				scores[i] += w
 			}
 		default:
-			for _, i := range k.ofUser[v] {
+			for _, i := range items {
 				*s.scoreOf(i, 0) += w
 			}
 		}
