@@ -10,6 +10,7 @@ USERS, ITEMS, INTERESTS = 200, 2000, 30
 ACTIONS, PAGES, SHOWN = 100, 20, 6  # of a user, and of a page
 NUMBERS, CATEGORIES, VALUES = 200, 30, 20
 START, DAY = 1_704_067_200, 86_400  # 2024-01-01
+LAST_DAY = 57  # of the log, after START
 WINDOW = ["--cut=2024-01-29", "--rank-cut=2024-02-19", "--rank-until=2024-02-26"]
 
 
@@ -27,7 +28,7 @@ def write_shop(folder: Path) -> None:
         "time": START + rng.choice(28 * DAY, actions, replace=False),
         "item": rng.integers(ITEMS, size=actions),
     }
-    last = {"user": 0, "time": START + 57 * DAY, "item": 0}  # the log must outlast the pages
+    last = {"user": 0, "time": START + LAST_DAY * DAY, "item": 0}  # the log must outlast the pages
     write_table(folder / "log.csv", {name: np.append(log[name], last[name]) for name in log})
     write_table(
         folder / "items.csv", {"item": np.arange(ITEMS), "kind": np.arange(ITEMS) % INTERESTS}

@@ -60,11 +60,13 @@ class Graph:
         flat = self.run("Reshape", pairs, self.constant(phase + ".flat", np.array([0, phases.size])))
         return self.run("Concat", flat, logarithm, axis=1)
 
-    def attention(self, x, name, heads, mask="mask"):
-        """Returns the heads side by side, without the output map."""
+    def attention(self, x, name, heads, mask="mask", queries=None):
+        """Returns the heads side by side, without the output map, for all tokens or the rows in queries."""
         width = self.weights[name + ".output.bias"].size
         qkv = self.run("Reshape", self.linear(x, name + ".qkv"), self.constant("heads", np.array([0, 3, heads, width // heads])))
         q, k, v = (self.run("Squeeze", self.run("Gather", qkv, self.constant(f"part{i}", np.array([i])), axis=1), self.constant("one", np.array([1]))) for i in range(3))
+        if queries:
+            q = self.run("Gather", q, queries)
         q, v = (self.run("Transpose", y, perm=[1, 0, 2]) for y in (q, v))
         k = self.run("Transpose", k, perm=[1, 2, 0])
         scores = self.run("Mul", self.run("MatMul", q, k), self.constant("scale", np.float32(1 / math.sqrt(width // heads))))

@@ -3,24 +3,30 @@
     make bench-serve-ranker BENCH_RANKER="[--rounds 5] [--dry-run]"
 
 Ringleader is timed for the whole request. ONNX Runtime has the checkpoint's weights, and gets
-random tensors in place of finished inputs. Without --dry-run, the table goes to the manual.
+random tensors in place of finished inputs. The table has the ratios of their CPU times.
+Without --dry-run, the table goes to the manual.
 """
 
 import argparse
 import contextlib
 import datetime
+import functools
 import http.client
+import itertools
 import json
 import math
+import os
 import re
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import grpc
 import numpy as np
 import onnxruntime
 import page
@@ -31,7 +37,8 @@ from serve_onnx import Graph
 
 HEADS, LAYERS, CROSS = 2, 2, 2  # the defaults of a job
 REQUESTS = 40  # of a round
-TITLES = ["own features", "candidates", "Ringleader, request", "ONNX Runtime, network alone"]
+TITLES = ["own features", "candidates", "ONNX Runtime, ms", "HTTP", "gRPC", "first of the day"]
+TITLES += ["HTTP, AVX2 only", "gRPC, AVX2 only"]
 
 
 def train_ranker(binary: Path, data: Path) -> Path:
@@ -44,7 +51,7 @@ def train_ranker(binary: Path, data: Path) -> Path:
 
 
 def build_tower(g: Graph) -> str:
-    """Returns the summary of the past. The last layer finishes only the token that is read."""
+    """Returns the summary of the past. The last layer computes only the token that is read."""
     phase = "tower.age.phase"
     parts = [g.run("Gather", "vectors", "past_item")]
     parts.append(g.run("Gather", g.weight("tower.action.weight"), "past_action"))
@@ -53,10 +60,10 @@ def build_tower(g: Graph) -> str:
     x = g.run("Concat", x, g.linear("user", "tower.request"), axis=0)
     for i in range(LAYERS):
         block = f"tower.blocks.{i}"
-        heads = g.attention(g.norm(x, f"{block}.norm1"), f"{block}.attention", HEADS, mask=None)
-        if i == LAYERS - 1:
-            last = g.constant("newest", np.array([-1]))
-            x, heads = g.run("Gather", x, last), g.run("Gather", heads, last)
+        read = g.constant("newest", np.array([-1])) if i == LAYERS - 1 else None
+        heads = g.attention(g.norm(x, f"{block}.norm1"), f"{block}.attention", HEADS, None, read)
+        if read:
+            x = g.run("Gather", x, read)
         x = g.run("Add", x, g.linear(heads, f"{block}.attention.output"))
         hidden = g.run("Gelu", g.linear(g.norm(x, f"{block}.norm2"), f"{block}.ffn.up"))
         x = g.run("Add", x, g.linear(hidden, f"{block}.ffn.down"))
@@ -84,6 +91,15 @@ def build_ranker(g: Graph, has_features: bool) -> str:
     return g.linear(x, "heads")
 
 
+def count_numbers(weights: dict[str, Any]) -> int:
+    """Returns the inputs that the host computes: counters, match counts and a similarity."""
+    maps = ["candidate", "user", "item", "item", "tower.read", "tower.item"]
+    maps += ["features.numbers", "features.categories"]
+    others = sum(len(weights.get(f"{name}.bias", ())) for name in maps)
+    others += sum(weights[f"{name}.weight"].shape[1] for name in ("interest", "surface"))
+    return int(weights["up.weight"].shape[1] - others)
+
+
 def open_peer(run: Path, data: Path, candidates: int) -> Callable[[], Any]:
     """Returns a function that runs the network once."""
     checkpoint = max(path.parent for path in (run / "store").glob("step-*/job.json"))
@@ -99,12 +115,11 @@ def open_peer(run: Path, data: Path, candidates: int) -> Callable[[], Any]:
         raise SystemExit(f"serving_ranker.py: the peer lacks the tensors {sorted(unused)}")
 
     rng = np.random.default_rng(1)
-    counters = len(json.loads((data / "dataset.json").read_text())["ranking"]["counters"])
     feed = {
         "item": rng.integers(len(vectors), size=candidates),
         "interest": rng.integers(shop.INTERESTS, size=candidates),
         "surface": np.zeros(candidates, np.int64),
-        "numbers": rng.random((candidates, counters + 37), np.float32),  # with the match counts
+        "numbers": rng.random((candidates, count_numbers(weights)), np.float32),
         "user": rng.random((1, vectors.shape[1]), np.float32),
         "past_item": rng.integers(len(vectors), size=shop.ACTIONS),
         "past_action": np.zeros(shop.ACTIONS, np.int64),
@@ -139,29 +154,77 @@ def encode_requests(candidates: int, has_features: bool) -> list[bytes]:
     return bodies
 
 
+def encode_calls(bodies: list[bytes]) -> list[bytes]:
+    """Returns the same requests as messages of gRPC."""
+    calls = []
+    for request in map(json.loads, bodies):
+        features = request.get("features", {})
+        call = load_messages().RecommendRequest(
+            user=request["user"],
+            candidates={"items": request["candidates"]},
+            features={name: {"numbers": {"values": x}} for name, x in features.items()},
+        )
+        calls.append(call.SerializeToString())
+    return calls
+
+
+@functools.cache
+def load_messages() -> Any:
+    sys.path.append(str(page.ROOT / "proto/servingpb"))
+    return grpc.protos("serving.proto")
+
+
+class Server:
+    """Sends rounds of requests to a server, and returns its CPU seconds for one request."""
+
+    def __init__(self, pid: int, address: str, channel: grpc.Channel) -> None:
+        self.clock = ~pid << 3 | 2  # Linux's clock of all threads of a process
+        self.address = address
+        self.call = channel.unary_unary(
+            "/ringleader.serving.v1.RecommendService/Recommend",
+            response_deserializer=load_messages().RecommendResponse.FromString,
+        )
+        self.days = itertools.count(shop.LAST_DAY + 1)
+
+    def time_http(self, bodies: list[bytes]) -> float:
+        with contextlib.closing(http.client.HTTPConnection(self.address)) as connection:
+            began = time.clock_gettime(self.clock)
+            for body in bodies:
+                connection.request("POST", "/v1/recommend", body)
+                answer = json.load(connection.getresponse())
+                if answer.get("actions", 0) < shop.ACTIONS or "default_features" in answer:
+                    raise SystemExit(f"serving_ranker.py: the answer is {str(answer)[:300]}")
+            return (time.clock_gettime(self.clock) - began) / len(bodies)
+
+    def time_grpc(self, calls: list[bytes]) -> float:
+        began = time.clock_gettime(self.clock)
+        for call in calls:
+            answer = self.call(call)
+            if answer.actions < shop.ACTIONS or answer.default_features:
+                raise SystemExit(f"serving_ranker.py: the answer is {str(answer)[:300]}")
+        return (time.clock_gettime(self.clock) - began) / len(calls)
+
+    def time_new_day(self, bodies: list[bytes]) -> float:
+        """Moves the requests to a day for which the server has no vector of any user yet."""
+        time_ms = 1000 * (shop.START + next(self.days) * shop.DAY)
+        return self.time_http([body[:-1] + b',"time_ms":%d}' % time_ms for body in bodies])
+
+
 @contextlib.contextmanager
-def start_server(binary: Path, run: Path, data: Path) -> Iterator[Callable[[list[bytes]], float]]:
-    """Gives a function that sends requests, and returns the server's CPU seconds for each."""
+def start_server(binary: Path, run: Path, data: Path, is_avx2: bool = False) -> Iterator[Server]:
     command = [binary, "serve", f"--ranker={run}", f"--data={data}", "--listen=127.0.0.1:0"]
     command += ["--lanes=1", "--deadline=1m", "--drain=0s", "--reload=0"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+    env = dict(os.environ)
+    if is_avx2:  # the flag limits the device, and the variable the code around it
+        command.append("--isa=avx2")
+        env["GODEBUG"] = "cpu.avx512f=off"
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=env) as server:
         try:
             ready = re.search(r"http://([^/]+)/", server.stdout.readline())
             if not ready:
                 raise SystemExit("serving_ranker.py: the server has not started")
-            connection = http.client.HTTPConnection(ready[1])
-            clock = ~server.pid << 3 | 2  # Linux's clock of all threads of a process
-
-            def time_requests(bodies: list[bytes]) -> float:
-                began = time.clock_gettime(clock)
-                for body in bodies:
-                    connection.request("POST", "/v1/recommend", body)
-                    answer = json.load(connection.getresponse())
-                    if answer.get("actions", 0) < shop.ACTIONS or "default_features" in answer:
-                        raise SystemExit(f"serving_ranker.py: the answer is {str(answer)[:300]}")
-                return (time.clock_gettime(clock) - began) / len(bodies)
-
-            yield time_requests
+            with grpc.insecure_channel(ready[1], [("grpc.enable_http_proxy", 0)]) as channel:
+                yield Server(server.pid, ready[1], channel)
         finally:
             server.terminate()
 
@@ -178,15 +241,34 @@ def measure_rows(binary: Path, folder: Path, has_features: bool, rounds: int) ->
     run = train_ranker(binary, data)
     title = f"{shop.NUMBERS} numbers, {shop.CATEGORIES} categories" if has_features else "none"
     rows = []
-    with start_server(binary, run, data) as time_requests:
-        for candidates in (200,) if has_features else (200, 1000):
+    with (
+        start_server(binary, run, data) as best,
+        start_server(binary, run, data, has_avx2()) as avx2,
+    ):
+        for candidates in (200,) if has_features else (1000, 200):
             bodies = encode_requests(candidates, has_features)
+            calls = encode_calls(bodies)
             peer = open_peer(run, data, candidates)
-            times = [(time_requests(bodies), time_peer(peer)) for _ in range(1 + rounds)]
-            columns = zip(*times[1:], strict=True)  # the first round warms both up
-            medians = [f"{1000 * statistics.median(column):.1f}" for column in columns]
-            rows.append([title, f"{candidates:,}", *medians])
+            laps = []
+            for _ in range(1 + rounds):  # the first round warms all up
+                network = time_peer(peer)
+                ours = [best.time_http(bodies), best.time_grpc(calls), best.time_new_day(bodies)]
+                ours += [avx2.time_http(bodies), avx2.time_grpc(calls)] if has_avx2() else []
+                laps.append([1000 * network, *(seconds / network for seconds in ours)])
+            cells = [f"{statistics.median(column):.2f}" for column in zip(*laps[1:], strict=True)]
+            rows.append([title, f"{candidates:,}", *cells, "", ""][: len(TITLES)])
     return rows
+
+
+def list_instructions() -> list[str]:
+    """Returns the processor's vector instructions that matter to float32."""
+    flags = Path("/proc/cpuinfo").read_text().split()
+    names = {"avx2": "AVX2", "avx512f": "AVX-512", "asimd": "NEON"}
+    return [name for flag, name in names.items() if flag in flags]
+
+
+def has_avx2() -> bool:
+    return "AVX2" in list_instructions()
 
 
 def main() -> None:
@@ -206,8 +288,9 @@ def main() -> None:
     print(table)
     if not options.dry_run:
         ours = shop.run_ringleader(binary, "version").split()[1]
-        run = f"Measured on {datetime.date.today()}: {page.machine()}; Ringleader {ours}, "
-        run += f"ONNX Runtime {onnxruntime.__version__}. CPU milliseconds, as medians of "
+        run = f"Measured on {datetime.date.today()}: {page.machine()}; "
+        run += f"{' and '.join(list_instructions())}; Ringleader {ours}, "
+        run += f"ONNX Runtime {onnxruntime.__version__}. Medians of "
         run += f"{options.rounds} rounds of {REQUESTS} requests."
         page.write(options.out, "serving-ranker", f"{run}\n\n{table}")
 
