@@ -52,7 +52,7 @@ var comparedJobs = map[string]struct {
 
 // TestReleasedBits trains each kind of job with the last release, with today's code, and with a
 // gang of both. All three run on this machine, so their bits must be equal on any processor. The
-// two have different numerics classes, so a built-in job moves between them instead of the gang.
+// two have different numerics classes, so the gang of a built-in job needs what.mixed: allow.
 func TestReleasedBits(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -79,8 +79,8 @@ func TestReleasedBits(t *testing.T) {
 				return
 			}
 			old.writeFile("job.yaml", c.job)
-			isBuiltIn := c.job == shopJob || c.job == exact24Job
-			if isBuiltIn {
+			if c.job == shopJob || c.job == exact24Job {
+				old.writeFile("job.yaml", strings.Replace(c.job, "what:\n", "what:\n  mixed: allow\n", 1))
 				old.importFirstDay()
 			}
 			want := old.recallResult(c.python(t), fiveShards, func() string {
@@ -89,13 +89,7 @@ func TestReleasedBits(t *testing.T) {
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
-			if !isBuiltIn {
-				today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
-				return
-			}
-			old.runCommand("local job.yaml --lanes 1 --dir half --stop-at 10" + fiveShards)
-			today.runCommand("local job.yaml --lanes 2 --dir rest --resume half" + fiveShards)
-			today.checkDigest("rest", want)
+			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
 		})
 	}
 }

@@ -67,9 +67,9 @@ func (s *site) recordItemVectors(r *record) {
 const embedGiven = "embed given --data described --out embedded"
 
 // useItemVectors resumes the model of recordItemVectors, and embeds into the release's folder.
-func (s *site) useItemVectors(r *record, sameClass bool) {
+func (s *site) useItemVectors(r *record, sameBits, sameClass bool) {
 	s.runCommand("data check described")
-	s.checkResumed(r, "given", sameClass)
+	s.checkResumed(r, "given", sameBits)
 	s.runCommand(embedGiven, fmt.Sprint("--full=", !sameClass))
 }
 
@@ -82,9 +82,9 @@ func (s *site) addNextDay(out string) string {
 }
 
 // continueDailyLoop resumes the warm start of a release, and goes through the next day.
-func (s *site) continueDailyLoop(r *record, sameClass bool) {
+func (s *site) continueDailyLoop(r *record, sameBits bool) {
 	s.runCommand("data check day1")
-	s.checkResumed(r, "warm", sameClass)
+	s.checkResumed(r, "warm", sameBits)
 	if got := s.addNextDay("day2"); got != r.NextDay {
 		s.Errorf("the next day has %q, had %q", got, r.NextDay)
 	}

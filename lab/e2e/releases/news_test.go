@@ -35,8 +35,8 @@ func (s *site) recordNews(r *record) {
 }
 
 // useNews embeds with the stored weights of recordNews, and adds the missing part.
-func (s *site) useNews(r *record, sameClass bool) {
-	s.checkResumed(r, "news", sameClass)
+func (s *site) useNews(r *record, sameBits, sameClass bool) {
+	s.checkResumed(r, "news", sameBits)
 	out, flags := "news-parts", "--part=1/2"
 	if !sameClass { // parts of two numerics classes are not joined
 		out, flags = "news-again", "--full"
@@ -52,7 +52,7 @@ func (s *site) useNews(r *record, sameClass bool) {
 		s.Errorf("the embeddings have the terms %v, and had %v", got.Terms, want.Terms)
 	}
 	const users = "/users.safetensors"
-	if sameClass && s.readFile(out+"/"+got.Generation+users) != s.readFile("news-whole/"+want.Generation+users) {
-		s.Error("the two parts have other vectors than the release's whole run")
+	if sameBits && s.readFile(out+"/"+got.Generation+users) != s.readFile("news-whole/"+want.Generation+users) {
+		s.Error("the users have other vectors than in the release's whole run")
 	}
 }

@@ -38,13 +38,13 @@ func (s *site) recordOrigins(r *record) {
 
 // continueOrigins repeats the commands of recordOrigins in new directories. Each must find its run
 // in the store, and keep the results of the jobs that have ended there.
-func (s *site) continueOrigins(r *record, sameClass bool) {
+func (s *site) continueOrigins(r *record, sameBits bool) {
 	for name, flags := range map[string]string{"narrow": inNarrowStore, "fork": asFork + inForkStore} {
 		store := name + "-half"
 		s.continueRun(name, flags)
 		half := s.findCheckpoint(store, halfway)
 		s.checkDigest(half, r.Digests[store])
-		s.checkEndFrom(r, name, half, store, sameClass)
+		s.checkEndFrom(r, name, half, store, sameBits)
 	}
 	s.runCommand("checkpoint verify", s.findCheckpoint("narrow-half", earlyStop))
 }
@@ -71,8 +71,8 @@ func (s *site) recordContinuedJob(r *record) {
 }
 
 // finishContinuedJob trains the paused job of recordContinuedJob, which continues the stopped one.
-func (s *site) finishContinuedJob(r *record, sameClass bool) {
-	if sameClass { // the job was opened with the release's NumPy
+func (s *site) finishContinuedJob(r *record, sameBits bool) {
+	if sameBits { // the job was opened with the release's NumPy
 		s.runCommand("job resume continued")
 		s.checkDigest(s.awaitEnd("continued", "succeeded"), r.Digests["pending"])
 		if shown := s.runCommand("job show continued"); !strings.Contains(shown, fmt.Sprint("at step ", halfway)) {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -33,7 +34,7 @@ func TestRecordedVersions(t *testing.T) {
 				t.Parallel()
 				s, r := newSite(t, buildToday(t), unpack(t, version), python(t)), &record{}
 				noError(t, json.Unmarshal([]byte(s.readFile("record.json")), r))
-				s.isOtherClass = r.Class != s.describeClass(python(t))
+				s.isOtherClass = !haveSameBits(r.Class, s.describeClass(python(t)))
 				test(s, r, python(t))
 			})
 		}
@@ -61,7 +62,7 @@ func TestRecordedVersions(t *testing.T) {
 			s.checkSequel(r, "portable")
 		})
 		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
-			s.isOtherClass = r.TorchClass != s.describeTorchClass(python)
+			s.isOtherClass = !haveSameBits(r.TorchClass, s.describeTorchClass(python))
 			for name := range torchJobs {
 				if r.Digests[name] != "" {
 					s.checkResumed(r, name, !s.isOtherClass)
@@ -69,28 +70,28 @@ func TestRecordedVersions(t *testing.T) {
 			}
 		})
 		run("scripts", pythontest.Torch, func(s *site, r *record, python string) {
-			s.isOtherClass = r.TorchClass != s.describeTorchClass(python)
+			s.isOtherClass = !haveSameBits(r.TorchClass, s.describeTorchClass(python))
 			for name := range r.Printed {
 				s.resumeScript(r, name, !s.isOtherClass)
 			}
 		})
 		run("recommender", pythontest.NumPy, func(s *site, r *record, python string) {
-			sameClass := !s.isOtherClass
+			sameBits, sameClass := !s.isOtherClass, r.Class == s.describeClass(python)
 			if r.NextDay != "" {
-				s.continueDailyLoop(r, sameClass)
+				s.continueDailyLoop(r, sameBits)
 			}
 			if r.Digests["ids"] != "" {
-				s.checkResumed(r, "ids", sameClass)
+				s.checkResumed(r, "ids", sameBits)
 				s.runCommand("evaluate ids --data last --no-baselines")
 			}
 			if r.Digests["given"] != "" {
-				s.useItemVectors(r, sameClass)
+				s.useItemVectors(r, sameBits, sameClass)
 			}
 			if r.Digests["news"] != "" {
-				s.useNews(r, sameClass)
+				s.useNews(r, sameBits, sameClass)
 			}
 			if r.Digests["narrow"] != "" {
-				s.continueOrigins(r, sameClass)
+				s.continueOrigins(r, sameBits)
 				s.useLearnedScore(r)
 			}
 			if r.Removals != nil {
@@ -107,6 +108,16 @@ func TestRecordedVersions(t *testing.T) {
 			s.checkSequel(r, "moved")
 		})
 	}
+}
+
+// sourceHash finds the hash of the CPU's kernels in the result of describeClass.
+var sourceHash = regexp.MustCompile(`-[0-9a-f]{8}\n`)
+
+// haveSameBits tells whether this machine must reproduce a record's digests. The kernels of 0.9 to
+// 0.13 have another hash than today's, but the same bits for programs and for PinnerFormer in
+// float32.
+func haveSameBits(recordedClass, class string) bool {
+	return recordedClass == class || recordedClass == sourceHash.ReplaceAllString(class, "-e057c8a0\n")
 }
 
 // verifyRuns reads all checkpoints of the recorded runs.
@@ -127,21 +138,21 @@ func (s *site) openCluster(r *record) {
 // checkResumed finishes the run that the release has left halfway, and compares it with the
 // release's own end. Another class of machine rounds differently, so only the weights are compared
 // there, and TestReleasedBits compares the bits.
-func (s *site) checkResumed(r *record, name string, sameClass bool) {
+func (s *site) checkResumed(r *record, name string, sameBits bool) {
 	s.Helper()
-	s.checkEnd(r, name, s.resumeRun(name, name+"-half"), sameClass)
+	s.checkEnd(r, name, s.resumeRun(name, name+"-half"), sameBits)
 }
 
 // checkEnd compares the run in the folder rest with the release's run of the same job.
-func (s *site) checkEnd(r *record, name, rest string, sameClass bool) {
+func (s *site) checkEnd(r *record, name, rest string, sameBits bool) {
 	s.Helper()
-	s.checkEndFrom(r, name, name+"-half", rest, sameClass)
+	s.checkEndFrom(r, name, name+"-half", rest, sameBits)
 }
 
 // checkEndFrom is checkEnd for a run that was resumed from the checkpoint half.
-func (s *site) checkEndFrom(r *record, name, half, rest string, sameClass bool) {
+func (s *site) checkEndFrom(r *record, name, half, rest string, sameBits bool) {
 	s.Helper()
-	if sameClass {
+	if sameBits {
 		s.checkDigest(rest, r.Digests[name])
 	}
 	// Rounding explains only a small part of the way that the weights went after the resumption.
@@ -253,21 +264,21 @@ func (s *site) checkAnswers(r *record) {
 // finishJobs trains the jobs that the release has left. A job that has begun takes only workers of
 // its numerics class; in another class, it continues from its store as
 // docs/guides/cluster/upgrading.md says.
-func (s *site) finishJobs(r *record, sameClass bool) {
+func (s *site) finishJobs(r *record, sameBits bool) {
 	want := r.Digests["adamw"]
 	s.startWorker("--label rack=new --label mode=failing")
 	s.checkDigest(s.awaitEnd("waiting", "succeeded"), want)
-	if sameClass {
+	if sameBits {
 		s.runCommand("job retry failed")
 		s.checkDigest(s.awaitEnd("failed", "succeeded"), want)
 	} else {
 		s.checkDigest(s.resumeRun("adamw", s.awaitEnd("failed", "failed")), want)
 	}
 	if r.Answers["job show project --json"] != nil {
-		s.finishProject(r, sameClass)
+		s.finishProject(r, sameBits)
 	}
 	if r.BestDigest != "" {
-		s.finishContinuedJob(r, sameClass)
+		s.finishContinuedJob(r, sameBits)
 	}
 	if r.Marked != nil {
 		s.finishMarkedJobs(r)
@@ -275,14 +286,14 @@ func (s *site) finishJobs(r *record, sameClass bool) {
 }
 
 // finishProject forks the job with a project as its owner, and repeats and finishes its sweep.
-func (s *site) finishProject(r *record, sameClass bool) {
+func (s *site) finishProject(r *record, sameBits bool) {
 	if time.Now().Before(r.TokenExpires) {
 		s.runCommand("job submit study/job.yaml --key longer --resume project --fork --set what.steps=34 --wait --token-file team.token")
 		if r.Answers["secret list --json"] != nil {
 			s.useSecret()
 		}
 	}
-	if !sameClass {
+	if !sameBits {
 		return // the jobs of the sweep were opened with the release's NumPy
 	}
 	s.runCommand(submitSweep, "--wait")
