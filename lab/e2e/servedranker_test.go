@@ -66,8 +66,8 @@ func TestServedRanker(t *testing.T) {
 		answer = rankPage(t, url, string(body))
 	}
 	for _, i := range answer.Items {
-		if math.Abs(i.Labels.ByName()["click"]-want[i.Item]) > 1e-5 || i.Score != i.Labels.ByName()["click"] {
-			t.Errorf("item %s: score %v, click %v; evaluate has %v", i.Item, i.Score, i.Labels.ByName()["click"], want[i.Item])
+		if math.Abs(i.Labels["click"]-want[i.Item]) > 1e-5 || i.Score != i.Labels["click"] {
+			t.Errorf("item %s: score %v, click %v; evaluate has %v", i.Item, i.Score, i.Labels["click"], want[i.Item])
 		}
 	}
 
