@@ -59,7 +59,8 @@ def main() -> None:
     binary, data, instructions = options.ringleader, run.shipped(options), page.list_instructions()
     workloads = {("default job", "all"): list_default_runs(binary, data)}
     if "AVX-512" in instructions:
-        workloads["default job", "AVX2 only"] = list_default_runs(binary, data, "--set=what.isa=avx2")
+        limit = "--set=what.isa=avx2"
+        workloads["default job", "AVX2 only"] = list_default_runs(binary, data, limit)
     # Without instructions for bfloat16, PyTorch takes a minute for a step.
     has_bfloat16 = "AVX-512 BF16" in instructions
     workloads["large step", "all"] = list_large_runs(binary)[: 3 if has_bfloat16 else 2]

@@ -260,15 +260,8 @@ def measure_rows(binary: Path, folder: Path, has_features: bool, rounds: int) ->
     return rows
 
 
-def list_instructions() -> list[str]:
-    """Returns the processor's vector instructions that matter to float32."""
-    flags = Path("/proc/cpuinfo").read_text().split()
-    names = {"avx2": "AVX2", "avx512f": "AVX-512", "asimd": "NEON"}
-    return [name for flag, name in names.items() if flag in flags]
-
-
 def has_avx2() -> bool:
-    return "AVX2" in list_instructions()
+    return "AVX2" in page.list_instructions()
 
 
 def main() -> None:
@@ -289,7 +282,7 @@ def main() -> None:
     if not options.dry_run:
         ours = shop.run_ringleader(binary, "version").split()[1]
         run = f"Measured on {datetime.date.today()}: {page.machine()}; "
-        run += f"{' and '.join(list_instructions())}; Ringleader {ours}, "
+        run += f"{', '.join(page.list_instructions())}; Ringleader {ours}, "
         run += f"ONNX Runtime {onnxruntime.__version__}. Medians of "
         run += f"{options.rounds} rounds of {REQUESTS} requests."
         page.write(options.out, "serving-ranker", f"{run}\n\n{table}")
