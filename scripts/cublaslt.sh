@@ -24,6 +24,6 @@ if [ ! -e "$folder" ]; then
   mv -T "$partial/tree/nvidia" "$folder"
 fi
 for version in cu13 cublas; do
-  g++ -std=c++17 -fsyntax-only -I"$folder/$version/include" -I"$toolkit/include" worker/device/cuda/blaslt/header_check.cpp
+  g++ -std=c++23 -fsyntax-only -I"$folder/$version/include" -I"$toolkit/include" worker/device/cuda/blaslt/header_check.cpp
   echo "$folder/$version/lib"
 done

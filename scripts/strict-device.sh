@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 source=internal/testkit/strictdevice
 emulation=worker/device/cuda/emulation
 # The PTX interpreter computes 32 threads at a time, so it gains much from vector instructions.
-interpreter=(-std=c++20 -O2 -fvect-cost-model=dynamic -fvisibility=hidden -ffp-contract=off -fno-math-errno -fno-trapping-math)
+interpreter=(-std=c++23 -O2 -fvect-cost-model=dynamic -fvisibility=hidden -ffp-contract=off -fno-math-errno -fno-trapping-math)
 if grep -qw avx2 /proc/cpuinfo; then interpreter+=(-mavx2 -mfma -mbmi -mbmi2); fi
 # PyPI has the headers and libraries in the package, and conda-forge has them in the prefix.
 mapfile -t roots < <("$python" -c 'import importlib.util, os, sys
@@ -25,7 +25,7 @@ lock "$folder"
 if [ ! -e "$folder/.complete" ]; then
   paths=()
   for root in "${roots[@]}"; do paths+=(-isystem "$root/include" -L "$root/lib" "-Wl,-rpath,$root/lib"); done
-  g++ -std=c++17 -Wall -shared -fPIC "${paths[@]}" $source/native/device.cpp -ltorch_cpu -lc10 -o "$folder/libstrictdevice.so" >&2
+  g++ -std=c++23 -Wall -shared -fPIC "${paths[@]}" $source/native/device.cpp -ltorch_cpu -lc10 -o "$folder/libstrictdevice.so" >&2
   g++ "${interpreter[@]}" -Wall -shared -fPIC -iquote $emulation $source/native/libcuda.cpp $emulation/ptx/*.cpp \
     "$folder/libstrictdevice.so" -Wl,-soname,libcuda.so.1 -o "$folder/libcuda.so.1" >&2
   cp $source/python/*.py "$folder"

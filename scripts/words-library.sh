@@ -15,6 +15,6 @@ target=$(${CC:-gcc} -dumpmachine)
 library=words-${target%%-*}-$(sha256sum <"$source" | cut -c1-16).so
 [ ! -e "$library" ] || exit 0
 rm -f "words-${target%%-*}"-*.so
-${CC:-gcc} -std=c11 -O3 -ffp-contract=off -fno-trapping-math -Wall -Wextra -fstack-protector-strong \
+${CC:-gcc} -std=c23 -O3 -ffp-contract=off -fno-trapping-math -Wall -Wextra -fstack-protector-strong \
   -shared -fPIC -s -Wl,-z,defs,-z,relro,-z,now,-z,noexecstack "$source" -o ".$library.$$"
 mv ".$library.$$" "$library"

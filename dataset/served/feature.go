@@ -7,8 +7,8 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 )
 
 // Feature has the values of a feature as a request has sent them: one for all items, or a list with

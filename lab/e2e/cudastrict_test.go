@@ -141,7 +141,7 @@ int cublasLtMatmul() {
 	} {
 		// Version 13 takes all its other functions from version 12.
 		dir := t.TempDir()
-		compile := exec.CommandContext(t.Context(), "gcc", "-std=c11", "-shared", "-fPIC", "-Wl,--no-as-needed",
+		compile := exec.CommandContext(t.Context(), "gcc", "-std=c23", "-shared", "-fPIC", "-Wl,--no-as-needed",
 			installVersion12(t, dir), "-xc", "-", "-o", filepath.Join(dir, "libcublasLt.so.13"))
 		compile.Stdin = strings.NewReader(c.fault)
 		noError(t, compile.Run())

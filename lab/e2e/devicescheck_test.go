@@ -78,7 +78,7 @@ func plantInDriver(t *testing.T, kernels, right, wrong string) string {
 	noError(t, os.WriteFile(filepath.Join(dir, "edited.cu"), []byte(strings.Replace(source, right, wrong, 1)), 0o644))
 	const script = `set -euo pipefail
 cp "$(dirname "$RINGLEADER_PLANTED")"/*.o "$1"
-emulation/register.sh "$1/edited.cu" | g++ -std=c++17 -O1 -fPIC -ffp-contract=off -fno-strict-aliasing -DRINGLEADER_EMULATED \
+emulation/register.sh "$1/edited.cu" | g++ -std=c++23 -O1 -fPIC -ffp-contract=off -fno-strict-aliasing -DRINGLEADER_EMULATED \
   -Ikernels -Iinclude -I"$(../../../scripts/cuda-toolkit.sh)/include" -Iemulation -xc++ -c - -o "$1/kernels-$2.o"
 g++ -shared -Wl,-soname,libcuda.so.1 -o "$1/libcuda.so.1" "$1"/*.o -ldl -lpthread`
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", script, "plant", dir, kernels)

@@ -1,6 +1,6 @@
 module github.com/ringleader-dev/ringleader/tools
 
-go 1.26.7
+go 1.27.0
 
 tool (
 	golang.org/x/tools/cmd/deadcode

@@ -2,7 +2,7 @@
 // instruction set defines TARGET, LANES and the function's name COUNT, and then includes this one.
 //
 // See likeness.go, which defines every operation and its order. No multiply-add is fused, because
-// -std=c11 disables contraction.
+// -std=c23 disables contraction.
 #include "fast.h"
 
 #define VECTOR(type, name, bytes) typedef type name __attribute__((vector_size(bytes), aligned(4), may_alias))

@@ -1,5 +1,5 @@
 // See likeness.go, which defines every operation and its order. No multiply-add is fused, because
-// the target lacks that instruction, and -std=c11 disables contraction.
+// the target lacks that instruction, and -std=c23 disables contraction.
 #include "fast.h"
 
 #include <immintrin.h>

@@ -1,6 +1,6 @@
 package likeness
 
-// #cgo CFLAGS: -std=c11 -O3 -Wall -Wextra
+// #cgo CFLAGS: -std=c23 -O3 -Wall -Wextra
 // #cgo CFLAGS: -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
 // #include "fast.h"
 import "C"

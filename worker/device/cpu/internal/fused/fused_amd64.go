@@ -1,6 +1,6 @@
 package fused
 
-// #cgo CFLAGS: -std=c11 -O3 -Wall -Wextra -fno-strict-aliasing
+// #cgo CFLAGS: -std=c23 -O3 -Wall -Wextra -fno-strict-aliasing
 // #include "fused.h"
 import "C"
 

@@ -11,7 +11,7 @@
 // Callers check the shapes.
 package packed
 
-// #cgo CFLAGS: -std=c11 -O3 -Wall -Wextra -Wno-psabi
+// #cgo CFLAGS: -std=c23 -O3 -Wall -Wextra -Wno-psabi
 // #cgo CFLAGS: -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
 // #include "packed.h"
 import "C"
