@@ -1,4 +1,4 @@
-# News: clicks on Globo.com (Moreira et al. 2018), for academic use only. Results are in docs/internals/quality.md and reproduction.md.
+# News: clicks on Globo.com (Moreira et al. 2018), for academic use only. Results are in docs/internals/quality.md.
 #
 # To get the data: clicks/clicks_hour_000.csv to clicks_hour_121.csv of the GitHub repository artdeoich/content-recommendation at
 # commit ba495cd7. Then:

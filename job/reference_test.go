@@ -26,6 +26,10 @@ func TestReference(t *testing.T) {
 	for _, row := range referenceRow.FindAllStringSubmatch(string(page), -1) {
 		defaults[row[1]] = row[2]
 	}
+	_, filledIn, _ := strings.Cut(string(page), "## Fields that Ringleader fills in")
+	for _, name := range regexp.MustCompile("`(.+?)`").FindAllStringSubmatch(filledIn, -1) {
+		defaults[name[1]] = "filled in"
+	}
 	var visit func(prefix string, section reflect.Type)
 	visit = func(prefix string, section reflect.Type) {
 		for f := range section.Fields() {

@@ -164,7 +164,7 @@ func TestReferenceOfHTTP(t *testing.T) {
 	for _, path := range slices.Sorted(maps.Keys(api.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(api.Paths[path])) {
 			o := api.Paths[path][method]
-			fmt.Fprintf(&page, "| `%s %s` | %s | %s |\n", strings.ToUpper(method), path, toMarkdown(o.Summary+". "+o.Description), o.formatQuery())
+			fmt.Fprintf(&page, "| `%s %s` | %s | %s |\n", strings.ToUpper(method), path, toMarkdown(o.Summary+"."), o.formatQuery())
 		}
 	}
 	checkGenerated(t, file, page.String())

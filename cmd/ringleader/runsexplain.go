@@ -46,7 +46,28 @@ Neither the run's store nor your files change. What the program writes goes to t
 copies. A write that cannot be diverted is refused, unless --allow-write covers it.
 
 The run must have a program or a script. --set is for settings that do not change the
-job, such as how.python and how.secrets.`,
+job, such as how.python and how.secrets.
+
+In the JSON, a missing number is null, a non-finite one is "NaN", "+Inf" or "-Inf", and
+fields that do not apply are omitted:
+
+  step, chosen      the step, and why it was chosen: flag, divergence or spike
+  noise             present if the spike may be noise: the usual_change between nearby
+                    steps, and possibly a clearer spike with its step, loss and usual_loss
+  checkpoint, from_step, replayed_steps
+                    where the replay began, and its length
+  verified          whether loss equals recorded_loss, or failure matches recorded_failure
+  usual_loss, gradient_norm
+                    the median loss before the step, and the step's gradient norm
+  shards            each one's shard, examples, count, loss, gradient_norm and error
+  tensors           each one's name and gradient_norm, the largest first
+  shard, ranking, ranking_note
+                    the shard whose examples are listed, and how they are ranked: exact,
+                    approximate or none
+  examples          each one's index (or part and row, or the key of a sampler that yields
+                    no integers), count, loss, loss_without, non_finite_gradient and error
+  saved, fork_command
+                    with --save, the checkpoint and the command that continues from it`,
 		Example: "  ringleader runs explain run --allow-programs\n" +
 			"  ringleader runs explain job-abcdefghij --step 4120 --allow-programs --json",
 	}, e.explainRun)

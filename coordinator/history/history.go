@@ -11,7 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// Kinds of lines. docs/guides/trainer/jobs.md describes them.
+// Kinds of lines. app/gateway/openapi.json describes them.
 const (
 	KindSubmitted         = "submitted"
 	KindDataRead          = "data_read"
@@ -46,7 +46,7 @@ const (
 	KindNote              = "note"    // of a worker; or of an earlier version, and of no other kind
 )
 
-// Causes of generations, of changes of state, and of waits. docs/guides/trainer/jobs.md describes
+// Causes of generations, of changes of state, and of waits. app/gateway/openapi.json describes
 // them.
 const (
 	CauseStarted       = "started"

@@ -1,4 +1,4 @@
-# Two towers on the demo's data. "ringleader demo" imports them; docs/guides/trainer/recommenders.md has the result.
+# Two towers on the demo's data. "ringleader demo" imports them; docs/guides/trainer/large-data.md has the result.
 name: towers
 what:
   data: ../../demo-run/data

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The daily loop of a click model (docs/guides/trainer/recommenders.md): trains the files that no earlier
+# The daily loop of a click model (docs/guides/trainer/large-data.md): trains the files that no earlier
 # day has trained, and goes on from that day's weights and optimizer. For cron:
 #
 #   PATH=/usr/local/bin:/usr/bin:/bin

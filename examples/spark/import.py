@@ -105,7 +105,7 @@ description = {
 }
 (out / "dataset.json").write_text(json.dumps(description, indent=2) + "\n")
 
-# The impressions, as docs/reference/impressions.md describes them.
+# The impressions, as dataset/FORMAT.md describes them.
 if o.requests:
     shown, draft = spark.read.parquet(o.requests), out / "impressions"
     labels, numbers, categories = ([name for name in text.split(",") if name] for text in (o.labels, o.numbers, o.categories))

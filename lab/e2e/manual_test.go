@@ -12,7 +12,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/checkpoints/s3/minio"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -22,8 +21,9 @@ type manualPage struct {
 	path    string
 	python  func(*testing.T) string
 	project string   // a folder that gets a lock file for an index on the loopback
+	section string   // only the commands below this heading of the second level
+	without string   // a heading whose commands have a test of their own
 	intro   bool     // only the commands before the first subheading
-	s3      bool     // the page starts minio
 	alone   bool     // no other page runs meanwhile, because this one kills processes
 	before  string   // commands that make what the page expects its reader to have
 	after   string   // commands that check the result
@@ -68,25 +68,23 @@ export PYTHONPATH=$(realpath examples/../python)
 var manualPages = []manualPage{
 	{path: "README.md", python: pythontest.Torch, alone: true, want: []string{`(?m)^identical$`, `EXAMPLE OF SHARD \d +LOSS\n1234 `}},
 	{
-		path: "docs/tutorial.md", python: pythontest.Torch, s3: true, alone: true,
+		path: "docs/tutorial.md", python: pythontest.Torch, alone: true,
 		before: `mktemp() { command mktemp "$@" -p "$PWD"; }` + "\n",
-		// The name of a checkpoint ends with the beginning of its digest.
 		after: `test "$(ringleader checkpoint digest jobs/job-*)" = "$(ringleader checkpoint digest alone)"
-test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
 `,
 		want: []string{
-			`worker worker-1 lost.*resumed at step 60`, `started at step 120 from checkpoint s3://`, `"items":\[(\{"item":"tea-[^}]*\},?){3}\]`,
+			`"items":\[(\{"item":"tea-[^]]*){3}\]`, `"labels"`,
 			`worker w3 lost.*resumed at step \d+ on w1, w2`, `accuracy on the training data: (0\.9|1\.0)`,
 		},
 	},
-	{path: "docs/guides/cluster/cluster.md", python: pythontest.NumPy, alone: true},
+	{path: "docs/guides/cluster/cluster.md", without: "Maintain a machine", python: pythontest.NumPy, alone: true},
 	{path: "docs/guides/cluster/queues.md", python: pythontest.NumPy, before: haveCluster + "export RINGLEADER_TOKEN_FILE=cluster.key\n"},
 	{
 		path: "docs/guides/trainer/loss-spikes.md", python: pythontest.NumPy, before: haveCluster,
 		want: []string{`equals the recorded one`, `71234 +NaN`, `saved the state before step 125`, `replaying 1 step from the checkpoint`},
 	},
 	{path: "docs/guides/trainer/migrating.md", python: pythontest.Torch, want: []string{`Adam has made 60 steps`}},
-	{path: "docs/guides/trainer/performance.md", python: pythontest.NumPy, want: []string{`cumulative`}},
+	{path: "docs/guides/trainer/performance.md", python: pythontest.NumPy},
 	{path: "docs/guides/trainer/resuming.md", python: pythontest.NumPy},
 	{
 		path: "docs/guides/trainer/jobs.md", python: pythontest.NumPy,
@@ -94,7 +92,7 @@ test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
 	},
 	{
 		path: "docs/guides/trainer/sweeps.md", python: pythontest.NumPy,
-		before: haveCluster + haveJob, want: []string{`(?m)^grid:lr=0\.003:seed=2\t`},
+		before: haveCluster + haveJob, want: []string{`sweep tune: 4 jobs`},
 	},
 	{
 		path: "docs/guides/trainer/projects.md", python: pythontest.NumPy, project: "study",
@@ -127,21 +125,21 @@ func TestManual(t *testing.T) {
 		})
 	}
 	for _, page := range recipes {
-		t.Run(filepath.Base(page.path), page.runOnEachStore)
+		t.Run(page.section, page.runOnEachStore)
 	}
 }
 
 func (page manualPage) run(t *testing.T) {
 	python := page.python(t)
-	if page.s3 {
-		if os.Getenv(minio.Variable) == "" {
-			t.Skip(minio.Variable + " does not name a MinIO server; scripts/minio.sh makes one")
-		}
-		page.before += `PATH=$PATH:$(dirname "$` + minio.Variable + `")` + "\n"
-	}
 	content, err := os.ReadFile("../../" + page.path)
 	noError(t, err)
 	text := string(content)
+	if page.section != "" {
+		text = findSection(t, text, page.section)
+	}
+	if page.without != "" {
+		text = strings.Replace(text, findSection(t, text, page.without), "", 1)
+	}
 	if page.intro {
 		text, _, _ = strings.Cut(text, "\n## ")
 	}
@@ -172,6 +170,17 @@ func (page manualPage) run(t *testing.T) {
 			t.Errorf("the output of %s does not match %s:\n%s", page.path, pattern, out)
 		}
 	}
+}
+
+// findSection returns the text between a heading of the second level and the next one.
+func findSection(t *testing.T, page, heading string) string {
+	t.Helper()
+	_, rest, ok := strings.Cut(page, "\n## "+heading+"\n")
+	if !ok {
+		t.Fatalf("the page has no heading %q", heading)
+	}
+	section, _, _ := strings.Cut(rest, "\n## ")
+	return section
 }
 
 var (

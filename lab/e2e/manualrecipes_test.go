@@ -24,10 +24,10 @@ fails() { if "$@"; then return 1; fi; }
 `
 )
 
-// recipes are the pages that TestManual runs both on a folder and on S3. Each has a cluster.
+// recipes are the sections that TestManual runs both on a folder and on S3. Each has a cluster.
 var recipes = []manualPage{
 	{
-		path: "docs/guides/trainer/free-space.md",
+		path: "docs/guides/cluster/stores.md", section: "Free space in a store",
 		before: `for n in 1 2 3 4 5; do echo $n > night; train night-$n; done
 ringleader job submit job.yaml --key waits --start-from night-2 --set how.where.rack=none
 best=$(ringleader checkpoint digest $STORE/step-best)
@@ -46,7 +46,7 @@ fails ringleader checkpoint verify night-4
 		want: []string{`stays: job-\w+ is kept`, `(?m)^2 .*stays: .* from its run`, `belongs to "ada"`, `pass --without-cluster`},
 	},
 	{
-		path: "docs/guides/cluster/moving-stores.md",
+		path: "docs/guides/cluster/stores.md", section: "Move the stores",
 		before: `OLD=$PWD/old NEW=$PWD/new STORE=$PWD/old/nightly
 train night-1
 digest=$(ringleader checkpoint digest night-1)
@@ -65,7 +65,7 @@ ringleader coordinator move-stores old new --yes
 		want: []string{`is missing or incomplete`, `new/nightly +to move`, `new/nightly +moved`, `No job has files below`},
 	},
 	{
-		path: "docs/guides/cluster/leaving.md",
+		path: "docs/guides/cluster/owners.md", section: "Hand over the jobs of someone who leaves",
 		before: `echo a-long-password | ringleader secret set PASSWORD
 ringleader job submit job.yaml --key ranker --set 'how.secrets=[PASSWORD]' --wait
 for n in 1 2; do echo $n > night; train night-$n; done
@@ -86,7 +86,7 @@ bo_gets 403 night-1
 		want: []string{`the move shares nothing, because its store also holds job-`, `no job of its store is shared any more`},
 	},
 	{
-		path:   "docs/guides/cluster/backup.md",
+		path: "docs/guides/cluster/coordinators.md", section: "Back up every night",
 		before: "train night-1\n" + beAdministrator,
 		after: `ringleader checkpoint verify night-1
 fails ringleader coordinator backup $STORES/cluster.backup
@@ -97,7 +97,7 @@ ringleader coordinator restore $latest --data-dir again
 		want: []string{`ringleader-\d{4}-\d\d-\d\dT\d{6}Z\.backup`, `(?s)job list.*succeeded`, `the backup would lie below --stores`},
 	},
 	{
-		path: "docs/guides/trainer/ci.md", before: "PIPELINE_ID=7\n",
+		path: "docs/guides/trainer/schedules.md", section: "Train from a CI pipeline", before: "PIPELINE_ID=7\n",
 		after: `api "$URL/v1/jobs/$key/weights?step=20" | cmp - model.safetensors
 api -H "Idempotency-Key: $key" -F job=@ci.yaml -F program=@train.py "$URL/v1/jobs" | grep succeeded
 fails api -F job=@ci.yaml -F program=@/dev/null "$URL/v1/jobs"

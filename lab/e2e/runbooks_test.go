@@ -55,7 +55,7 @@ until grep 'has another id' new3.log; do sleep 1; done
 func TestRunbookForCoordinators(t *testing.T) {
 	slowtest.Mark(t)
 	manualPage{
-		path: "docs/guides/cluster/coordinators.md", python: pythontest.NumPy,
+		path: "docs/guides/cluster/coordinators.md", without: "Back up every night", python: pythontest.NumPy,
 		before: haveThreeCoordinators + haveTrainingJob, after: wantUndisturbedDigest + afterReplacement,
 		want: []string{`warning: coordinator \S+:7606: --stores is unset, but /`},
 	}.run(t)
@@ -64,7 +64,7 @@ func TestRunbookForCoordinators(t *testing.T) {
 func TestRunbookForMachines(t *testing.T) {
 	slowtest.Mark(t)
 	manualPage{
-		path: "docs/guides/cluster/maintenance.md", python: pythontest.NumPy,
+		path: "docs/guides/cluster/cluster.md", section: "Maintain a machine", python: pythontest.NumPy,
 		before: haveCluster + "export RINGLEADER_TOKEN_FILE=cluster.key\n" + haveTrainingJob,
 		after: wantUndisturbedDigest + `ringleader job show steady --json | jq -e '.generations[-1].first_step > 0'
 ringleader worker undrain --host "$(hostname)"
@@ -79,7 +79,7 @@ ringleader worker drain w1 --host elsewhere || echo "exit code $?"
 func TestRunbookForSchedules(t *testing.T) {
 	slowtest.Mark(t)
 	manualPage{
-		path: "docs/guides/trainer/schedules.md", python: pythontest.NumPy,
+		path: "docs/guides/trainer/schedules.md", without: "Train from a CI pipeline", python: pythontest.NumPy,
 		before: haveCluster + `cp examples/../scripts/deploy/night/* .
 mail() { cat; echo "mailed: $2"; }
 export -f mail

@@ -12,7 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 )
 
-// TestTowersOnGroceries trains the example of docs/guides/trainer/recommenders.md for some steps,
+// TestTowersOnGroceries trains the example of docs/guides/trainer/large-data.md for some steps,
 // and compares it with the baselines. It runs alone, because the evaluation keeps all cores busy.
 func TestTowersOnGroceries(t *testing.T) {
 	python, data, shipped := pythontest.Torch(t), filepath.Join(t.TempDir(), "data"), "../../examples/data/complete-journey/"

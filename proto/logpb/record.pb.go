@@ -974,7 +974,7 @@ func (x *Event) GetDetail() *Detail {
 	return nil
 }
 
-// Detail says in fields what a sentence says to people. See docs/guides/trainer/jobs.md.
+// Detail says in fields what a sentence says to people. See app/gateway/openapi.json.
 type Detail struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`

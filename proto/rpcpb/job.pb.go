@@ -889,7 +889,7 @@ func (x *Event) GetDetail() *Detail {
 	return nil
 }
 
-// Detail says in fields what a sentence says to people. docs/guides/trainer/jobs.md lists the kinds
+// Detail says in fields what a sentence says to people. app/gateway/openapi.json lists the kinds
 // and causes.
 type Detail struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`

@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"go/types"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -41,10 +40,10 @@ func calculate(t *testing.T, formula string) int {
 	return int(n)
 }
 
-// TestParameterTable compares the rows and formulas of the table in docs/internals/model.md with
+// TestParameterTable compares the rows and formulas of the table in recommender/model/DESIGN.md with
 // the model.
 func TestParameterTable(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "internals", "model.md"))
+	text, err := os.ReadFile("DESIGN.md")
 	if err != nil {
 		t.Fatal(err)
 	}

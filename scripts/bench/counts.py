@@ -1,5 +1,5 @@
 """Counts the published step on the emulated GPU and in the plan of torch.compile, counts the
-instructions of the compiled kernels, and writes docs/internals/gpu-speed.md.
+instructions of the compiled kernels, and writes worker/device/COUNTS.md.
 See `make bench-counts`."""
 
 import argparse
@@ -108,7 +108,7 @@ def main() -> None:
     parts = {"instructions": instruction_table(), "step": step_tables(parser.parse_args())}
     for part, text in parts.items():
         print(text, end="\n\n")
-        page.write(ROOT / "docs/internals/gpu-speed.md", part, text)
+        page.write(ROOT / "worker/device/COUNTS.md", part, text)
 
 
 if __name__ == "__main__":

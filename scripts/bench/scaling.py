@@ -153,7 +153,6 @@ def describe_counts() -> str:
 def describe_gang(job: Job, gpus: int, sent: float) -> dict[str, str]:
     nccl, step = share_of_nccl(job, gpus), sum(time_step(job, gpus, sent=sent))
     return {
-        "busy": f"{100 * share_busy(job, gpus, sent=sent):.0f} ({100 * nccl:.0f})",
         "speed": f"{job.count_useful(1) / nccl / step:.2f}",
         "shards": str(next(n for n in range(1, 999) if share_busy(job, gpus, n, sent) >= 0.9)),
     }
@@ -161,10 +160,10 @@ def describe_gang(job: Job, gpus: int, sent: float) -> dict[str, str]:
 
 def main() -> None:
     file = HERE.parent.parent / "docs/internals/gpu-speed.md"
-    page.write(file, "counts", describe_counts())
+    page.write(page.ROOT / "worker/device/COUNTS.md", "counts", describe_counts())
     head = ["job, and the kernels of a shard"]
     head += [f"{gpus} GPUs" + (", `exact24`" if sent < 1 else "") for gpus, sent in GANGS]
-    for part in ("busy", "speed", "shards"):
+    for part in ("speed", "shards"):
         rows = [[job.name, *(describe_gang(job, *gang)[part] for gang in GANGS)] for job in JOBS]
         page.write(file, part, format_table(head, rows))
 

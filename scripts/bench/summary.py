@@ -8,13 +8,12 @@ import statistics
 from pathlib import Path
 
 import page
-from races import MODELS, STRESS_PROGRAMS
+from races import MODELS
 
 LINK = page.BENCHMARKS.relative_to(page.ROOT)
 TITLES = ["task", "compared with", "speed"]
 NAMES = {"gpt": "GPT", "resnet": "ResNet-18", "clicks": "a click model", "deepfm": "DeepFM"}
 EQUAL_BATCHES, ONE_BATCH = "equal micro-batches", "one large batch"
-GANGS = [("2", "two workers", "DDP"), ("1", "one worker", "a plain loop")]
 
 Row = dict[str, str]
 
@@ -31,14 +30,12 @@ def format_mean(rows: list[Row], column: str) -> str:
 
 
 def summarize_programs(rows: list[Row]) -> list[list[str]]:
-    lines = []
-    for title, programs in (name_models(rows), MODELS), ("Almost no computation", STRESS_PROGRAMS):
-        for workers, gang, peer in GANGS:
-            group = [r for r in rows if r["program"] in programs and r["workers"] == workers]
-            task = f"[{title}]({LINK}#steps-of-programs), on {gang}"
-            lines.append([task, f"{peer}, same micro-batches", format_mean(group, EQUAL_BATCHES)])
-            lines.append(["", f"{peer}, one large batch", format_mean(group, ONE_BATCH)])
-    return lines
+    group = [row for row in rows if row["program"] in MODELS and row["workers"] == "2"]
+    task = f"[{name_models(rows)}]({LINK}#steps-of-programs), on two workers"
+    return [
+        [task, "DDP, same micro-batches", format_mean(group, EQUAL_BATCHES)],
+        ["", "DDP, one large batch", format_mean(group, ONE_BATCH)],
+    ]
 
 
 def name_models(rows: list[Row]) -> str:
@@ -48,46 +45,15 @@ def name_models(rows: list[Row]) -> str:
 
 
 def summarize_pinnerformer(rows: list[Row]) -> list[list[str]]:
-    """PyTorch has one batch here, and each data set counts with its fastest variant."""
     task = f"[PinnerFormer]({LINK}#a-job-with-default-settings), on one thread"
-    lines: list[list[str]] = []
-    for peer, columns in {
-        "PyTorch with the same loss": ["PyTorch, same loss"],
-        "PyTorch with the cheaper, sampled loss": ["PyTorch, sampled loss", "sampled and compiled"],
-    }.items():
-        speeds = [min(float(row[column].split()[0]) for column in columns) for row in rows]
-        lines.append(["" if lines else task, peer, format_range(speeds)])
-    return lines
+    speeds = [float(row["PyTorch, same loss"].split()[0]) for row in rows]
+    return [[task, "PyTorch with the same loss", format_range(speeds)]]
 
 
 def summarize_speeds(task: str, peer: str, rows: list[Row]) -> list[list[str]]:
     """Returns one line with the range of a table's speeds, or none if the table is empty."""
     speeds = [float(row["speed"].split()[0]) for row in rows]
     return [[task, peer, format_range(speeds)]] if speeds else []
-
-
-def find_speed(rows: list[Row], what: str, link: str, peer: str) -> str:
-    """Returns the speed in a row of the network's table."""
-    (speed,) = (
-        row["speed"]
-        for row in rows
-        if row["what"] == what and row["Mbit/s"] == link and row["peer"].startswith(peer)
-    )
-    return speed
-
-
-def summarize_network(rows: list[Row]) -> list[list[str]]:
-    step = f"[A step on two simulated machines]({LINK}#the-network), at 1 Gbit/s"
-    equal = find_speed(rows, "step, 8 shards", "1,000", "DDP, equal micro-batches")
-    large = find_speed(rows, "step, 8 shards", "1,000", "DDP, one batch")
-    limited = find_speed(rows, "all-reduce", "1,000", "Gloo")
-    unlimited = find_speed(rows, "all-reduce", "unlimited", "Gloo")
-    return [
-        [step, "DDP, same micro-batches", equal],
-        ["", "DDP, one large batch", large],
-        ["The encrypted all-reduce alone", "unencrypted Gloo, at 1 Gbit/s", limited],
-        ["", "unencrypted Gloo, on an unlimited link", unlimited],
-    ]
 
 
 def main() -> None:
@@ -98,7 +64,6 @@ def main() -> None:
     ranker = f"[The ranker]({LINK}#the-rankers-step), on one thread"
     start = f"[Time to the first step]({LINK}#time-to-the-first-step), on two workers"
     rows = summarize_programs(page.read_table(options.page, "race"))
-    rows += summarize_network(page.read_table(options.page, "network"))
     rows += summarize_speeds(start, "torchrun", page.read_table(options.page, "start"))
     rows += summarize_pinnerformer(page.read_table(options.page, "default job"))
     rows += summarize_speeds(ranker, "PyTorch", page.read_table(options.page, "ranker"))

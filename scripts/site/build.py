@@ -17,7 +17,7 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 INDEX = ROOT / "docs/README.md"
-FOR_CONTRIBUTORS = ("docs/decisions", "docs/internals/testing.md")
+FOR_CONTRIBUTORS = ("docs/decisions", "TESTING.md")
 IMAGES = {".png", ".svg"}
 UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 

@@ -225,7 +225,7 @@ type Sequence interface {
 	MaxRows(dst Mat, best I32, src Mat, seg Segments)
 	// MaxRowsBackward: dsrc[best[s*C+c],c] += dy[s,c].
 	MaxRowsBackward(dsrc, dy Mat, best I32)
-	// EncodeTime writes the 2P+1 lanes of docs/internals/model.md section 1 for T times in
+	// EncodeTime writes the 2P+1 lanes of recommender/model/DESIGN.md section 1 for T times in
 	// milliseconds: for period p (seconds, float64) lanes 2i = cos(2 pi t/p_i + phase[2i]), 2i+1 =
 	// sin(2 pi t/p_i + phase[2i+1]), and last logScale*log(1+t), t in seconds. The phase of t
 	// within p is reduced in float64: as float32, seconds since 1970 are wrong by up to a minute.
@@ -242,7 +242,7 @@ type Sequence interface {
 	AttentionBackward(dqkv, dout, out, qkv Mat, lse F32, seg Segments, heads int)
 }
 
-// AllAction describes the dense all-action loss of one shard (docs/internals/model.md section 3).
+// AllAction describes the dense all-action loss of one shard (recommender/model/DESIGN.md section 3).
 // The form is general enough for sampled objectives. Token m has the positives Lo[m] <= j < Hi[m]
 // of the list Positive, each with weight Weight[m]. All tokens of a segment share one masked pool
 // of negatives.

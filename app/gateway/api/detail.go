@@ -8,7 +8,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// Detail says in fields what an event or a reason says to people. docs/guides/trainer/jobs.md lists
+// Detail says in fields what an event or a reason says to people. app/gateway/openapi.json lists
 // the kinds and causes. Later versions may add others.
 type Detail struct {
 	Kind   string `json:"kind"`

@@ -1,4 +1,4 @@
-"""The two towers of PinnerFormer, as docs/internals/model.md defines them."""
+"""The two towers of PinnerFormer, as recommender/model/DESIGN.md defines them."""
 
 import json
 import math

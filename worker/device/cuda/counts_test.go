@@ -53,7 +53,7 @@ func countStep(t *testing.T, environment []string, flags ...string) (counts step
 	return counts, string(out)
 }
 
-// TestPublishedStep holds the counts of docs/internals/gpu-speed.md. The GPU has 10 GB,
+// TestPublishedStep holds the counts of worker/device/COUNTS.md. The GPU has 10 GB,
 // so the vectors
 // of the larger catalogue must give way.
 func TestPublishedStep(t *testing.T) {

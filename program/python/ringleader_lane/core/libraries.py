@@ -23,7 +23,7 @@ def note_wrapped(network: Any) -> list[tuple[str, str]]:
     """Names a LightningModule in what the function model of a program has returned."""
     text = (
         "that no trainer runs: its global_step and current_epoch stay 0, and its hooks are not "
-        "called; want a function trainer that returns it (docs/guides/trainer/trainers.md)"
+        "called; want a function trainer that returns it (docs/guides/trainer/run.md)"
     )
     return [
         ("model", f"model has a LightningModule, {type(layer).__name__}, {text}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Golden values of the model: loss, gradients and updates in float64, from PyTorch and its own differentiation.
 
-Everything is written from docs/internals/model.md, one user, one token and one softmax at a time, and shares no code and no structure with the
+Everything is written from recommender/model/DESIGN.md, one user, one token and one softmax at a time, and shares no code and no structure with the
 program: layers are PyTorch's own, a pair's loss is cross_entropy over the positive and all unmasked draws of the pool.
 
     python -m venv venv && venv/bin/pip install torch==2.15.0 safetensors==0.8.0

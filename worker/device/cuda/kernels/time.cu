@@ -1,4 +1,4 @@
-// Time encodings (docs/internals/model.md section 1). The phase of t is reduced in float64.
+// Time encodings (recommender/model/DESIGN.md section 1). The phase of t is reduced in float64.
 // Lane 2i is a cosine, lane 2i+1 a sine.
 #include "scalar.cuh"
 
