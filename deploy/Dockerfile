@@ -2,9 +2,9 @@
 # of a gradient. Workers that run the same image digest on like processors give the same bits.
 #
 #   docker build -f deploy/Dockerfile -t ringleader .
-#   docker build -f deploy/Dockerfile -t ringleader --build-arg PACKAGES='numpy==2.4.6 torch==2.10.0' .
+#   docker build -f deploy/Dockerfile -t ringleader --build-arg PACKAGES='numpy==2.4.6 torch==2.16.0' .
 #   docker build -f deploy/Dockerfile -t ringleader --build-arg CUBLASLT=yes .
-ARG GO=docker.io/library/golang:1.26-bookworm
+ARG GO=docker.io/library/golang:1.27-bookworm
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
 
 FROM ${GO} AS build
@@ -13,7 +13,7 @@ WORKDIR /src
 COPY . .
 ARG VERSION=dev
 # With the CUDA kernels. pip downloads nvcc; the binary needs no driver until it opens a GPU.
-RUN make cuda VERSION=${VERSION}
+RUN CC='/src/scripts/toolchain/debian12-cc gcc' make cuda VERSION=${VERSION}
 
 FROM ${DEBIAN}
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git libdnnl2 python3 python3-venv tzdata && \

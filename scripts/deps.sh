@@ -53,8 +53,9 @@ as_root() {
 }
 
 main() {
-  command -v go >/dev/null || die "Go is missing: install Go 1.26 or newer and put it on the PATH"
-  command -v gcc >/dev/null || die "gcc is missing: install a C compiler (Debian, Ubuntu: gcc and libc6-dev)"
+  command -v go >/dev/null || die "Go is missing: install Go 1.27 or newer and put it on the PATH"
+  ${CC:-gcc} -std=c23 -fsyntax-only -x c /dev/null 2>/dev/null ||
+    die "${CC:-gcc} is missing, or does not know C23: install GCC 16 and put it on the PATH"
   lock .cache/apt
   local packages
   packages=$(missing_packages)

@@ -13,7 +13,7 @@ jobs:
   suites:
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --shm-size 2g
     timeout-minutes: 60
     steps:

@@ -26,7 +26,9 @@ install_arm64() {
   download_packages "$1" "${bundled[@]}" "${for_tests[@]}"
   mkdir -p "$root" "$toolchain"/{onednn/include,bundle,licences}
   for package in "$1"/archives/*.deb; do dpkg-deb --extract "$package" "$root"; done
-  ln -s "$(command -v aarch64-linux-gnu-gcc)" "$toolchain/gcc"
+  cp scripts/toolchain/debian12-cc "$toolchain"
+  printf '#!/bin/sh\nexec %q aarch64-linux-gnu-gcc "$@"\n' "$toolchain/debian12-cc" >"$toolchain/gcc"
+  chmod +x "$toolchain/gcc"
   ln -s ../bundle "$toolchain/onednn/lib"
   cp -R "$root/usr/include/oneapi" "$toolchain/onednn/include"
   cp -P "$root"/usr/lib/aarch64-linux-gnu/lib{dnnl,gomp}.so* "$toolchain/bundle"

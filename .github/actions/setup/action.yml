@@ -1,6 +1,6 @@
 # All jobs run as root in a Debian 12 container. Its glibc decides where the .deb runs, and its
-# compiler and oneDNN decide the numerics class. It is privileged because tests mount file systems
-# and create network namespaces.
+# oneDNN is part of the numerics class. It is privileged because tests mount file systems and create
+# network namespaces.
 name: Set up
 description: Installs what .ci/run needs, and restores the one cache that all jobs share.
 outputs:
@@ -25,6 +25,15 @@ runs:
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
+    # With the container as its sysroot, conda-forge's GCC finds Debian's headers and libraries.
+    - shell: bash
+      run: |
+        micromamba create -y -q -p /opt/tools -c conda-forge gxx_impl_linux-64=16.2 "python=$(cat .python-version)" pip
+        for name in cc gcc g++; do
+          printf '#!/bin/sh\nexec /opt/tools/bin/x86_64-conda-linux-gnu-%s --sysroot=/ "$@"\n' $name >/usr/local/bin/$name
+          chmod +x /usr/local/bin/$name
+        done
+        ln -s /opt/tools/bin/python3 /usr/local/bin/python3
     - uses: actions/cache/restore@v6
       id: cache
       with:
