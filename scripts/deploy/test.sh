@@ -290,7 +290,7 @@ test_wheel() {
   wheel=$(scripts/wheel.sh bin/ringleader-wheel "$root/wheels" "$(scripts/toolchain/portable.sh)")
   cmp "$wheel" bin/ringleader-*.whl || die "two wheels of one program differ"
   add_gpu "$root/gpu"
-  python3 -m pip download --quiet --only-binary :all: --python-version 3.11 --constraint scripts/python-requirements.txt --dest "$root/wheels" numpy safetensors
+  python3 -m pip download --quiet --only-binary :all: --python-version 3.11 --constraint scripts/deploy/project/requirements.txt --dest "$root/wheels" numpy safetensors
   cp examples/programs/regression.{py,yaml} "$root/wheels/"
   cat >"$root/wheels/try.sh" <<SH
 set -e
