@@ -189,9 +189,12 @@ func (m *Manifest) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Text that is not UTF-8 could not be read back, so it must not be written.
-	if _, err := DecodeManifest(b); err != nil {
+	back, err := DecodeManifest(b)
+	if err != nil {
 		return nil, fmt.Errorf("encode manifest: %w", err)
+	}
+	if back.Numerics != m.Numerics || !maps.Equal(back.Libraries, m.Libraries) { // JSON replaces invalid bytes
+		return nil, fmt.Errorf("encode manifest: %q or %q is not UTF-8", m.Numerics, m.Libraries)
 	}
 	return b, nil
 }

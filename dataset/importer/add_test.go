@@ -313,6 +313,17 @@ func TestAddOwnVectors(t *testing.T) {
 	}
 }
 
+func TestExpressionsWithEitherFormOfLambda(t *testing.T) {
+	slowtest.Mark(t)
+	log := put(t, "log.csv", "user,time,item\na,2024-01-05,x\na,2024-01-06,y\na,2024-01-07,z\n")
+	for _, lambda := range []string{"v -> v <> 'y'", "lambda v: v <> 'y'"} {
+		o := importer.Options{Sources: []string{log}, Out: t.TempDir(), Where: "len(list_filter([item], " + lambda + ")) > 0", Cut: importer.CutAtEnd}
+		if q := imported(t, o).User(0); len(q.TimeMS) != 2 {
+			t.Errorf("%s: %+v; want two actions", lambda, q)
+		}
+	}
+}
+
 func TestNumbersOfTillsAndSpreadsheets(t *testing.T) {
 	slowtest.Mark(t)
 	log := put(t, "log.csv", "user;day;clock;item;price\na;20240105;083000;x;9,50\na;20240106;000500;x;1.234,50\na;20240107;170000;x;12\n")

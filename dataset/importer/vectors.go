@@ -92,8 +92,8 @@ func vectorSQL(c column) string {
 	printed = fmt.Sprintf(`CASE WHEN len(regexp_extract_all(%[1]s, '[(\[{]')) = len(regexp_extract_all(%[1]s, '[)\]}]')) THEN %[2]s END`,
 		quoteName(c.name), printed)
 	// The lambdas convert each text only once.
-	return fmt.Sprintf(`coalesce(list_filter([%[1]s], v -> list_count(v) = len(v))[1],
-		list_filter([%[2]s], v -> list_count(v) = len(v) AND len(v) > 1)[1], %[1]s)`, plain, printed)
+	return fmt.Sprintf(`coalesce(list_filter([%[1]s], lambda v: list_count(v) = len(v))[1],
+		list_filter([%[2]s], lambda v: list_count(v) = len(v) AND len(v) > 1)[1], %[1]s)`, plain, printed)
 }
 
 const itemsWithoutVector = "items WHERE id NOT IN (SELECT id FROM vectors WHERE v IS NOT NULL AND id IS NOT NULL)"

@@ -72,22 +72,27 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// TestNoPanic changes every byte of a table. Some changes make the library panic, and parquetfile
-// must return an error for each.
+// TestNoPanic changes every byte of a table. A panic of the library would end the test.
 func TestNoPanic(t *testing.T) {
 	good := table(t)
-	malformed := 0
+	refused := 0
 	for at := range good {
 		for _, flip := range []byte{1, 0x80, 0xff} {
 			content := slices.Clone(good)
 			content[at] ^= flip
-			if _, err := read(content); err != nil && strings.Contains(err.Error(), "the file is malformed") {
-				malformed++
+			if _, err := read(content); err != nil {
+				refused++
 			}
 		}
 	}
-	if malformed == 0 {
-		t.Error("no changed byte made the library panic, so this test proves nothing")
+	if refused == 0 {
+		t.Error("no changed byte was noticed, so this test proves nothing")
 	}
-	t.Logf("the library panicked for %d of %d changes", malformed, 3*len(good))
+}
+
+func TestPanicBecomesAnError(t *testing.T) {
+	err := parquetfile.CatchPanic(func() error { panic("out of bounds") })
+	if want := "the file is malformed: out of bounds"; err == nil || err.Error() != want {
+		t.Errorf("%v; want %q", err, want)
+	}
 }

@@ -78,8 +78,8 @@ func (p *lossProblem) isMasked(m, n int) bool {
 	return p.mask[m/p.positions*((p.pool+31)/32)+n/32]>>(n%32)&1 != 0
 }
 
-// addTokenLoss computes the loss of token m in float64, by recommender/model/DESIGN.md section 3. The
-// gradient of the token is added to du, and the gradients of all items to the rows of di unless di
+// addTokenLoss computes the loss of token m in float64, by recommender/model/DESIGN.md section 3.
+// Its gradient is added to du, and the gradients of all items to the rows of di unless di
 // is nil.
 func (p *lossProblem) addTokenLoss(m int, du, di []float64) (loss float64) {
 	scores, highest := make([]float64, p.pool), math.Inf(-1)

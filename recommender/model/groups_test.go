@@ -40,8 +40,7 @@ func calculate(t *testing.T, formula string) int {
 	return int(n)
 }
 
-// TestParameterTable compares the rows and formulas of the table in recommender/model/DESIGN.md with
-// the model.
+// TestParameterTable compares the rows and formulas of the table in DESIGN.md with the model.
 func TestParameterTable(t *testing.T) {
 	text, err := os.ReadFile("DESIGN.md")
 	if err != nil {

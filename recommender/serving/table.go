@@ -26,20 +26,12 @@ func (float16) LogicalType() *format.LogicalType {
 func (float16) String() string { return "FLOAT16" }
 
 var (
-	half      = parquet.FixedLenByteArrayType(2)
-	userTable = newUserSchema(float16{half})
-	// schema of userTable when it is read: the library reads FLOAT16 as plain bytes
-	userRead  = newUserSchema(half)
-	itemTable = parquet.NewSchema("items", parquet.Group{"item": parquet.String(), "vector": newVectorNode(float16{half})})
-)
-
-func newUserSchema(element parquet.Type) *parquet.Schema {
-	return parquet.NewSchema("users", parquet.Group{
-		"user": parquet.String(), "as_of_ms": parquet.Int(64), "input_hash": parquet.Uint(64), "vector": newVectorNode(element),
+	vectorNode = parquet.List(parquet.Leaf(float16{parquet.FixedLenByteArrayType(2)}))
+	userTable  = parquet.NewSchema("users", parquet.Group{
+		"user": parquet.String(), "as_of_ms": parquet.Int(64), "input_hash": parquet.Uint(64), "vector": vectorNode,
 	})
-}
-
-func newVectorNode(element parquet.Type) parquet.Node { return parquet.List(parquet.Leaf(element)) }
+	itemTable = parquet.NewSchema("items", parquet.Group{"item": parquet.String(), "vector": vectorNode})
+)
 
 // Columns are in the order of their names.
 const (
@@ -130,7 +122,7 @@ func (p *part) readFile(file []byte) error {
 	if err != nil {
 		return err
 	}
-	if have := f.Schema(); !parquet.EqualNodes(have, userRead) {
+	if have := f.Schema(); !parquet.EqualNodes(have, userTable) {
 		return fmt.Errorf("columns %v, or their types, are not those of users: %v", have.Columns(), userTable.Columns())
 	}
 	for _, group := range f.RowGroups() {

@@ -31,7 +31,10 @@ func TestMalformedTable(t *testing.T) {
 	absurd := slices.Clone(good)
 	binary.LittleEndian.PutUint32(absurd[len(absurd)-8:], 1<<32-1)
 	var narrow bytes.Buffer
-	w := parquet.NewGenericWriter[any](&narrow, newUserSchema(parquet.FixedLenByteArrayType(1)))
+	w := parquet.NewGenericWriter[any](&narrow, parquet.NewSchema("users", parquet.Group{
+		"user": parquet.String(), "as_of_ms": parquet.Int(64), "input_hash": parquet.Uint(64),
+		"vector": parquet.List(parquet.Leaf(parquet.FixedLenByteArrayType(1))),
+	}))
 	check(t, w.Close())
 	for _, c := range []struct {
 		file []byte

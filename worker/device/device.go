@@ -242,7 +242,7 @@ type Sequence interface {
 	AttentionBackward(dqkv, dout, out, qkv Mat, lse F32, seg Segments, heads int)
 }
 
-// AllAction describes the dense all-action loss of one shard (recommender/model/DESIGN.md section 3).
+// AllAction describes the dense all-action loss of one shard (recommender/model/DESIGN.md).
 // The form is general enough for sampled objectives. Token m has the positives Lo[m] <= j < Hi[m]
 // of the list Positive, each with weight Weight[m]. All tokens of a segment share one masked pool
 // of negatives.

@@ -110,14 +110,14 @@ func TestRecordedVersions(t *testing.T) {
 	}
 }
 
-// sourceHash finds the hash of the CPU's kernels in the result of describeClass.
-var sourceHash = regexp.MustCompile(`-[0-9a-f]{8}\n`)
+// kernelBuild finds the compiler and the hash of the CPU's kernels in the result of describeClass.
+var kernelBuild = regexp.MustCompile(`gcc-[\d.]+-[0-9a-f]{8}\n`)
 
 // haveSameBits tells whether this machine must reproduce a record's digests. The kernels of 0.9 to
-// 0.13 have another hash than today's, but the same bits for programs and for PinnerFormer in
-// float32.
+// 0.13 have another compiler and hash than today's, but the same bits for programs and for
+// PinnerFormer in float32.
 func haveSameBits(recordedClass, class string) bool {
-	return recordedClass == class || recordedClass == sourceHash.ReplaceAllString(class, "-e057c8a0\n")
+	return recordedClass == class || recordedClass == kernelBuild.ReplaceAllString(class, "gcc-12.2-e057c8a0\n")
 }
 
 // verifyRuns reads all checkpoints of the recorded runs.
