@@ -14,7 +14,7 @@ import pytest
 
 from ringleader_lane.core.errors import Refused
 from ringleader_lane.data.apart import call_apart
-from ringleader_lane.data.listing import Listing, measure_files
+from ringleader_lane.data.listing import Listing, find_common_folder, measure_files
 from ringleader_lane.data.streamparts import StreamParts, find_parts
 
 
@@ -78,3 +78,19 @@ def test_dataset_in_a_process_of_its_own() -> None:
     assert call_apart(lambda: [os.getppid()], module) == [os.getpid()]
     with pytest.raises(Refused, match="want a dataset that changes no global"):
         call_apart(lambda: vars(module).update(words=["a"]), module)
+
+
+@pytest.mark.parametrize(
+    ("paths", "folder"),
+    [
+        ([], ""),
+        (["a/b"], "a/"),
+        (["a/b/c", "a/bb"], "a/"),
+        (["/a/x", "/b/x"], "/"),
+        (["a/x", "b/x"], ""),
+        (["s3://logs/1/a", "s3://logs/2/a", "s3://logs/1/b"], "s3://logs/"),
+        (["s3://one/a", "s3://other/a"], "s3://"),
+    ],
+)
+def test_common_folder(paths: list[str], folder: str) -> None:
+    assert find_common_folder(paths) == folder

@@ -69,7 +69,7 @@ class Listing:
             paths += [self.clean_text(text) for text in texts if "/" in text]
             unmeasured.append([text for text in texts if not look(text)] if folders else [])
         listed["inside"] = count_inside(unmeasured)
-        listed["folder"] = "".join(os.path.commonprefix(paths).rpartition("/")[:2])  # noqa: RUF071
+        listed["folder"] = find_common_folder(paths)
         return listed
 
     def clean_text(self, text: str) -> str:
@@ -133,6 +133,14 @@ def spell_part(value: Any, texts: list[str], clean: Any, depth: int = 0) -> str:
     if isinstance(fields, Mapping):
         return f"({', '.join(sorted(f'{key}={spell(inner)}' for key, inner in fields.items()))})"
     return f"({', '.join(map(spell, fields))})"
+
+
+def find_common_folder(paths: list[str]) -> str:
+    """Includes the last slash. os.path.commonpath would merge the two slashes of a URL."""
+    first, last = min(paths, default=""), max(paths, default="")
+    while not last.startswith(folder := first[: first.rfind("/") + 1]):
+        first = folder[:-1]
+    return folder
 
 
 def list_fields(value: Any) -> Any:

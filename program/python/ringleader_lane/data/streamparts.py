@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ..core.fingerprint import fingerprint
-from .listing import Listing, measure_files, spell_part
+from .listing import Listing, find_common_folder, measure_files, spell_part
 
 MAX_MEASURED = 4096  # files whose sizes are in the digest
 MAX_LISTING, MAX_NAME = 3000, 100  # characters in what.program.data_sample, and of a name there
@@ -29,7 +29,7 @@ class StreamParts:
     @functools.cached_property
     def folder(self) -> int:
         """The length of the paths' common folder, which may be another one on each machine."""
-        return os.path.commonprefix(self.paths).rfind("/") + 1  # noqa: RUF071  URLs too
+        return len(find_common_folder(self.paths))
 
     @functools.cached_property
     def sizes(self) -> dict[str, int]:
