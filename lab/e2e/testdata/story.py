@@ -8,26 +8,30 @@ import json
 import os
 import socket
 import subprocess
+from typing import Any
 
 import numpy as np
+
+File = dict[str, Any]  # a storyFile
+Arrays = dict[str, np.ndarray]
 
 STORY = json.loads("""{}""")
 STEPS = 6
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 
-def locate(file):
+def locate(file: File) -> str:
     if file["Place"] == "beside":
         return os.path.join(HERE, file["Name"])
     return os.path.abspath(file["Name"]) if file["Place"] == "absolute" else file["Name"]
 
 
-def read(file):
+def read(file: File) -> float:
     with open(locate(file)) as text:
         return float(text.read())
 
 
-def write(file, value):
+def write(file: File, value: float) -> None:
     path, text = locate(file), str(value)
     if file["Writer"] == "child":
         subprocess.run(["sh", "-c", 'printf %s "$1" > "$2"', "sh", text, path], check=True)
@@ -41,7 +45,7 @@ def write(file, value):
             out.write(text)
 
 
-def load(file):
+def load(file: File) -> float:
     if file["Missing"] and not os.path.exists(locate(file)):
         if file["Missing"] == "skipped":
             return 0.0
@@ -60,8 +64,8 @@ def load(file):
     return read(cache)
 
 
-def dataset(config):
-    global VALUES
+def dataset(config: dict[str, Any]) -> np.ndarray:
+    global VALUES  # noqa: PLW0603
     import helper
 
     VALUES = [*map(load, STORY["Files"]), helper.VALUE, config["shift"]]
@@ -72,11 +76,11 @@ def dataset(config):
     return np.ones(8, np.float32)
 
 
-def init(config):
+def init(config: dict[str, Any]) -> Arrays:
     return {"w": np.zeros(len(VALUES), np.float32)}
 
 
-def gradient(params, batch, step):
+def gradient(params: Arrays, batch: np.ndarray, step: int) -> tuple[float, Arrays]:
     if step == 3 and "STORY_HOLD" in os.environ:
         with socket.create_connection(("127.0.0.1", int(os.environ["STORY_HOLD"]))) as test:
             test.recv(1)
@@ -87,7 +91,7 @@ def gradient(params, batch, step):
     return 0.0, {"w": -np.float32(values) * len(batch) * (step >= 2)}
 
 
-def evaluate(params, config):
+def evaluate(params: Arrays, config: dict[str, Any]) -> dict[str, float]:
     with open("best.txt", "w") as best:
         best.write(str(params["w"]))
     return {"total": float(params["w"].sum())}

@@ -76,7 +76,9 @@ class PackageFinder:
             return None
         here, there = os.path.dirname(str(usual.origin)), os.path.dirname(twin.origin)
         files = (live for live in stored.recorded if is_below(live, here) and stored.serves(live))
-        is_equal = all(stored.read_file(f) == read_content(move_path(f, here, there)) for f in files)
+        is_equal = all(
+            stored.read_file(f) == read_content(move_path(f, here, there)) for f in files
+        )
         return twin if is_equal else None
 
 
