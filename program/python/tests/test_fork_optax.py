@@ -40,7 +40,9 @@ def test_fork_has_the_rates_of_the_new_schedule(name: str, sgd: Any) -> None:
     for step in range(6, 16):
         before = float(fork.keeper.arrays["head"][0])
         rate = (1 - float(fork.train(step + 1).keeper.arrays["head"][0]) / before) / 2
-        assert rate == pytest.approx(schedule(step) if callable(schedule) else schedule, abs=1e-6)
+        assert rate == pytest.approx(
+            float(schedule(step)) if callable(schedule) else schedule, abs=1e-6
+        )
 
 
 def test_fork_without_a_change_is_a_resume() -> None:
