@@ -6,7 +6,6 @@ The patches are for good, so only a process that is then discarded installs them
 from __future__ import annotations
 
 import functools
-import inspect
 import sys
 from collections.abc import Callable, Collection
 from typing import Any
@@ -15,6 +14,7 @@ import torch
 from torch.distributed import distributed_c10d as c10d
 
 from ..core.patching import identify, rebind_functions
+from ..core.signatures import read_signature
 from ..usercode.ownership import find_site
 from ..usercode.world import COLLECTIVES, OPERATIONS
 
@@ -131,8 +131,8 @@ class Peers:
         """function gets the first parameters of plain, by position."""
         if not self.has_group:
             return plain(*arguments, **keywords)
-        given = inspect.signature(plain).bind(*arguments, **keywords)
-        count = len(inspect.signature(function).parameters)
+        given = read_signature(plain).bind(*arguments, **keywords)
+        count = len(read_signature(function).parameters)
         return function(*list(given.arguments.values())[:count])
 
     def list_functions(self) -> dict[str, dict[str, Callable[..., object]]]:

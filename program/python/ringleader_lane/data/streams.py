@@ -11,13 +11,13 @@ the same way.
 from __future__ import annotations
 
 import functools
-import inspect
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..core.errors import Refused
 from ..core.messages import Position, ShardRequest
 from ..core.seeds import seed_libraries
+from ..core.signatures import read_signature
 from ..core.streammessages import Choice, ChosenPart, PartSize, Reading, StreamOptions
 from .columns import Form
 from .cursor import Cursor, draw_order
@@ -197,7 +197,7 @@ class Stream:
 
 def bind_read(read: Callable[..., Any], config: Any) -> Callable[[Any], Any]:
     """Returns read as a function of the part alone."""
-    others = list(inspect.signature(read).parameters.values())[1:]
+    others = list(read_signature(read).parameters.values())[1:]
     named = [p for p in others if p.kind not in (p.VAR_POSITIONAL, p.VAR_KEYWORD)]
     match [p.name for p in named if p.default is p.empty]:
         case []:

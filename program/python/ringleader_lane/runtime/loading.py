@@ -10,6 +10,7 @@ from ..core.seeds import seed_imports
 from ..usercode.accesses import accesses
 from ..usercode.caches import backdate_outputs, warn_of_outputs
 from ..usercode.comparing import raise_objections
+from ..usercode.lazyimports import complete_imports
 from ..usercode.paths import watch_paths
 from ..usercode.stored import stored
 from ..usercode.variables import count_reads
@@ -29,6 +30,7 @@ def watch_loading(seed: int, device: str) -> Iterator[None]:
         patch_torch()
         with seed_imports(seed, patch_torch), watch_inputs():
             yield
+            complete_imports()
 
 
 @contextlib.contextmanager

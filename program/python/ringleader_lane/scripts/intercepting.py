@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib
-import inspect
 import sys
 from collections.abc import Callable, Iterator
 from types import ModuleType
@@ -16,6 +15,7 @@ import torch
 from ..core.errors import Refused
 from ..core.libraries import LIGHTNING
 from ..core.patching import AfterImport, Patches, replace_attributes
+from ..core.signatures import read_signature
 from ..torch.lazy_cuda import has_gpu
 from ..torch.private import unwrap_compiled
 from ..trainers.attributes.folder import Folder
@@ -103,7 +103,7 @@ class Interception:
         def train(trainer: Trainer, *arguments: object, **keywords: object) -> object:
             if self.is_suspended:
                 return plain(trainer, *arguments, **keywords)
-            given = inspect.signature(plain).bind(trainer, *arguments, **keywords).arguments
+            given = read_signature(plain).bind(trainer, *arguments, **keywords).arguments
             vars(trainer)["ignore_keys_for_eval"] = given.get("ignore_keys_for_eval")
             checkpoint = given.get("resume_from_checkpoint")
             wants_gpu = trainer.args.device.type == "cuda"
@@ -130,7 +130,7 @@ class Interception:
         def fit(trainer: pl.Trainer, *arguments: object, **keywords: object) -> Any:
             if self.is_suspended:
                 return plain_fit(trainer, *arguments, **keywords)
-            bound = inspect.signature(plain_fit).bind(trainer, *arguments, **keywords).arguments
+            bound = read_signature(plain_fit).bind(trainer, *arguments, **keywords).arguments
             return self.on_call(describe_fit(trainer, bound))
 
         def count_processes(name: str) -> property:
@@ -155,7 +155,7 @@ class Interception:
 
         @functools.wraps(plain)
         def lr_find(*arguments: object, **keywords: object) -> object:
-            call = inspect.signature(plain).bind(*arguments, **keywords)
+            call = read_signature(plain).bind(*arguments, **keywords)
             with self.suspend():
                 return find_rate(sys.modules[package], plain, call)
 

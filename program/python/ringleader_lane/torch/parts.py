@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
@@ -12,6 +11,7 @@ import torch
 from ..core.epochs import Epochs
 from ..core.errors import Refused, is_local
 from ..core.functions import Functions
+from ..core.signatures import read_signature
 from ..core.tensorfile import Stored, load_array, store_array
 from ..state.keeper import ArrayTable, Place
 from ..state.trees import refuse_value
@@ -151,7 +151,7 @@ class Parts:
 
 def needs_argument(function: Any) -> bool:
     try:
-        signature = inspect.signature(function, follow_wrapped=False)
+        signature = read_signature(function, follow_wrapped=False)
     except (TypeError, ValueError):  # it is no function, or a compiled one
         return False
     try:

@@ -10,6 +10,7 @@ import torch
 
 from ..core.functions import Functions
 from ..core.metrics import read_metrics
+from ..core.signatures import read_signature
 
 # The second parameter of each function that the job calls. With another one, it is a helper.
 CALLED = {"evaluate": ("config", "_"), "export": ("dir", "folder", "path", "out", "_")}
@@ -27,9 +28,7 @@ class Companions:
         return inspect.isfunction(function) and function.__globals__ is self.variables
 
     def has(self, name: str) -> bool:
-        names = (
-            list(inspect.signature(self.variables[name]).parameters) if self.defines(name) else []
-        )
+        names = list(read_signature(self.variables[name]).parameters) if self.defines(name) else []
         return len(names) > 1 and names[1].startswith(CALLED[name])
 
     def list_notes(self, collate: object) -> list[str]:

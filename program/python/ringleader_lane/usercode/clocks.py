@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -52,11 +51,17 @@ def unmark_reading(value: Any) -> Any:
     return float(value) if type(value) is Reading else value
 
 
-def read_clock(name: str) -> float:
-    return (Reading if name in SECONDS else WholeReading)(PLAIN[name]())
+class MarkingClock:
+    """Like the plain clock, and unlike a function or a partial, it is no method in a class."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    def __call__(self) -> float:
+        return (Reading if self.name in SECONDS else WholeReading)(PLAIN[self.name]())
 
 
-MARKING = {name: functools.partial(read_clock, name) for name in PLAIN}
+MARKING = {name: MarkingClock(name) for name in PLAIN}
 
 
 class Clocks:

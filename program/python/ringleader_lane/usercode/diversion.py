@@ -272,7 +272,7 @@ class Diversion(PathPatches):
         for module in (builtins, io):
             self.divert_paths(module, "open", file=self.for_mode, mode=None)
         self.divert_paths(os, "open", path=self.for_flags, flags=None)
-        for name in ("stat", "statvfs", "access", "chdir", "listxattr", "getxattr"):
+        for name in ("stat", "statx", "statvfs", "access", "chdir", "listxattr", "getxattr"):
             self.divert_paths(os, name, path=self.for_reading)
         for name in ("lstat", "readlink"):
             self.divert_paths(os, name, path=self.for_reading_link)

@@ -166,7 +166,7 @@ def serve_reads() -> None:
         divert(module, "open", file=for_mode, mode=None)
     divert(io, "open_code", path=for_reading)
     divert(os, "open", path=for_flags, flags=None)
-    for name in ("stat", "lstat", "access", "chdir", "listxattr", "getxattr"):
+    for name in ("stat", "lstat", "statx", "access", "chdir", "listxattr", "getxattr"):
         divert(os, name, path=for_status)
     for name in ("mkdir", "remove", "unlink"):
         divert(os, name, path=for_writing)

@@ -21,6 +21,7 @@ from ..core.libraries import LIGHTNING
 from ..core.messages import SiteNote
 from ..core.objections import add_objection
 from ..core.patching import identify, rebind_functions, replace_attributes
+from ..core.signatures import read_signature
 from ..core.versions import read_minor
 from .ownership import (
     RELAYS,
@@ -224,7 +225,7 @@ def answer_without_group(name: str) -> None:
             return size if name == "get_world_size" else None
         from .replicas import call_alone, is_summing
 
-        signature = inspect.signature(plain)
+        signature = read_signature(plain)
         if World.size:
             World.sites[find_site().stack] = line.origin.describe()
         elif name in SUMS and is_summing(signature, *arguments, **keywords):

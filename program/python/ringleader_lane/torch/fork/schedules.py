@@ -7,12 +7,12 @@ other settings. Each new scheduler is stepped as often as the old one was.
 from __future__ import annotations
 
 import copy
-import inspect
 import warnings
 from typing import Any, NamedTuple
 
 from torch.optim import lr_scheduler
 
+from ...core.signatures import read_signature
 from ...state.carryover import Fork, is_same, refuse_fork
 from ..states import Group
 
@@ -41,7 +41,7 @@ class Schedule(NamedTuple):
 
 def takes_no_argument(scheduler: Any) -> bool:
     try:
-        inspect.signature(scheduler.step).bind()
+        read_signature(scheduler.step).bind()
     except TypeError:
         return False
     return True

@@ -17,6 +17,7 @@ from typing import Any
 import numpy
 import torch
 
+from ...usercode.lazyimports import complete_imports_of
 from ...usercode.ownership import is_pythons, is_users_class
 from .metrics import is_metric, list_states
 from .placeholders import is_placeholder
@@ -154,6 +155,8 @@ def open_attributes(value: Any) -> MutableMapping[str, object]:
 class Owner:
     def __init__(self, value: Any, kind: str, skipped: Collection[str] = ()) -> None:
         """skipped are attributes that the library or the adapter manages."""
+        if type(value) is ModuleType:  # an installed one may have become the user's only now
+            complete_imports_of(value)
         self.value, self.is_metric = value, is_metric(value)
         self.kind = HOOKS if self.is_metric else kind
         self.skipped = {*skipped, *(OF_MODULE if isinstance(value, torch.nn.Module) else ())}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import abc
 import contextlib
-import inspect
 from collections.abc import Iterator
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
@@ -14,6 +13,7 @@ import torch
 from ...core.errors import Refused
 from ...core.functions import Functions
 from ...core.messages import Plan
+from ...core.signatures import read_signature
 from ..adapter import Adapter
 from ..attributes.placeholders import name_hook
 from ..unsupported import list_overridden
@@ -88,7 +88,7 @@ class LightningBase(Adapter):
                 "a module with manual optimization, whose training_step calls backward and the "
                 "optimizers; want automatic_optimization, or a program with loss and update"
             )
-        elif "dataloader_iter" in inspect.signature(self.network.training_step).parameters:
+        elif "dataloader_iter" in read_signature(self.network.training_step).parameters:
             problem = "a training_step that takes dataloader_iter; want one that takes a batch"
         elif len(self.given_loaders) > 2:
             problem = (

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from types import ModuleType
 from typing import Any
 
@@ -11,6 +10,7 @@ import torch
 from ...core.corrections import NAMESAKES, needs_correction
 from ...core.messages import Plan
 from ...core.objections import add_objection
+from ...core.signatures import read_signature
 from ..unsupported import Unsupported, list_overridden
 from . import private
 
@@ -76,7 +76,7 @@ def choose_arguments(
     unsupported: Unsupported, library: ModuleType, given: dict[str, object]
 ) -> dict[str, object]:
     """Returns the arguments for the job's Trainer, and objects to those that it must lack."""
-    parameters, chosen = inspect.signature(library.Trainer).parameters, {}
+    parameters, chosen = read_signature(library.Trainer).parameters, {}
     for name, value in given.items():
         if name not in parameters:
             unsupported.add(name, "no argument of Lightning's Trainer")

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 from typing import TYPE_CHECKING, cast
 
 import torch
 
 from ...core.errors import Refused
+from ...core.signatures import read_signature
 from ..hooks.records import OptimizerParts, SchedulerConfig
 from . import private
 from .base import LightningBase
@@ -43,7 +43,7 @@ def check_optimizers(optimizers: list[torch.optim.Optimizer]) -> None:
         raise Refused(
             f"configure_optimizers returned {len(optimizers)} optimizers; want one", "trainer"
         )
-    closure = inspect.signature(optimizers[0].step).parameters.get("closure")
+    closure = read_signature(optimizers[0].step).parameters.get("closure")
     if closure is not None and closure.default is closure.empty:
         raise Refused(
             f"configure_optimizers returned a {type(optimizers[0]).__name__}, which needs a "
