@@ -193,7 +193,8 @@ func (m *Manifest) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode manifest: %w", err)
 	}
-	if back.Numerics != m.Numerics || !maps.Equal(back.Libraries, m.Libraries) { // JSON replaces invalid bytes
+	// JSON silently replaces the bytes of text that is not UTF-8.
+	if back.Numerics != m.Numerics || !maps.Equal(back.Libraries, m.Libraries) {
 		return nil, fmt.Errorf("encode manifest: %q or %q is not UTF-8", m.Numerics, m.Libraries)
 	}
 	return b, nil

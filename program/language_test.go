@@ -12,7 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// TestAnnotationsMayNameWhatIsMissing: since Python 3.14, such a file needs no import from __future__.
+// TestAnnotationsMayNameWhatIsMissing: since Python 3.14, such a file loads as it is.
 func TestAnnotationsMayNameWhatIsMissing(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), regression+`
 def gradient(params: Tree, batch: np.Missing, step: Step) -> Tree:

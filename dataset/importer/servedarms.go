@@ -94,7 +94,7 @@ func (c *experimentCounter) choosePeriod(ctx context.Context) error {
 			FROM answers a WHERE ` + c.assignedSQL() + `)
 		GROUP BY shares, stretch WINDOW same AS (PARTITION BY shares)
 		QUALIFY row_number() OVER (PARTITION BY shares ORDER BY count(*) DESC, max(received_us) DESC) = 1
-		ORDER BY max(max(received_us)) OVER same DESC`
+		ORDER BY max(max(received_us)) OVER (PARTITION BY shares) DESC`
 	err := c.db.queryRows(ctx, query, []any{&row.Shares, &row.FromMS, &row.LastMS, &pages, &allPages, &stretches, &firstUS, &lastUS}, func() error {
 		if c.Shares != "" || !c.o.IsUsable(row) {
 			c.OtherPeriods = append(c.OtherPeriods, row)

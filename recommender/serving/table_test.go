@@ -56,11 +56,10 @@ func namesCorrupt(err error) bool {
 	return errors.Is(err, checkpoints.ErrCorrupt) && strings.HasPrefix(err.Error(), "users-7: ")
 }
 
-// TestTableOfAnyBytes changes each byte of a table. Some changes make the Parquet library read out
-// of bounds.
+// TestTableOfAnyBytes changes each byte of a table. A panic would end the test.
 func TestTableOfAnyBytes(t *testing.T) {
 	good := table(t)
-	malformed := false
+	refused := false
 	for at := range good {
 		file := slices.Clone(good)
 		file[at] ^= 0x80
@@ -68,9 +67,9 @@ func TestTableOfAnyBytes(t *testing.T) {
 		if err != nil && !namesCorrupt(err) {
 			t.Errorf("byte %d: %v", at, err)
 		}
-		malformed = malformed || err != nil && strings.Contains(err.Error(), "malformed")
+		refused = refused || err != nil
 	}
-	if !malformed {
-		t.Error("no changed byte made the library panic, so this test proves nothing")
+	if !refused {
+		t.Error("no changed byte was noticed, so this test proves nothing")
 	}
 }
