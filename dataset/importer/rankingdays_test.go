@@ -151,7 +151,9 @@ func TestDailyRequests(t *testing.T) {
 	s.expectNote(t, "unused: columns of the impressions: new;")
 	expectRows(t, s.Dataset, pagelog.SelectDays(pageRows, 3, 12))
 	writeDay(10, strings.Replace(formatDay(10), ",ios\n", ",iOS\n", 1))
-	s.mustAddPages(t, nil, next).expectNote(t, "of impressions: these logs have changed since they were added, and are read again: "+pagelog.Date(10))
+	if _, err := s.addPages(t, nil, next); err == nil || !strings.Contains(err.Error(), "objection corrected-log:impressions/"+pagelog.Date(10)) {
+		t.Errorf("a day with a changed row gives %v", err)
+	}
 	writeDay(10, formatDay(10))
 	writeDay(12, "")
 	next.Until = pagelog.Date(12)
