@@ -1,3 +1,4 @@
+import ctypes
 import io
 import json
 import math
@@ -269,6 +270,14 @@ def test_interruption_stops_a_local_run(monkeypatch: pytest.MonkeyPatch) -> None
     assert ringleader.Run("run").digest()
 
 
+def open_process(pid: int) -> int:
+    """Is os.pidfd_open, which builds of Python for old systems lack."""
+    pidfd_open = 434  # the number of the system call, on all architectures
+    file: int = ctypes.CDLL(None, use_errno=True).syscall(pidfd_open, pid, 0)
+    assert file >= 0, os.strerror(ctypes.get_errno())
+    return file
+
+
 def test_local_stores_a_checkpoint_when_its_caller_is_killed() -> None:
     """Jupyter kills the whole process group of a kernel."""
     fields = {"what.steps": 10**7, "how.checkpoint.every": 0}
@@ -278,7 +287,7 @@ def test_local_stores_a_checkpoint_when_its_caller_is_killed() -> None:
     ) as caller:
         assert caller.stderr is not None
         assert any("  loss " in line for line in caller.stderr)
-        command = os.pidfd_open(
+        command = open_process(
             int(Path(f"/proc/{caller.pid}/task/{caller.pid}/children").read_text())
         )
         os.killpg(caller.pid, signal.SIGKILL)
