@@ -34,6 +34,8 @@ type Usage struct {
 	Relative  []string // those that it has named from Directory
 	Written   []string // its outputs
 	Built     []string // those of Written that it has made anew
+	// ListedLater has those of Built that a later listing of a folder may have shown to it.
+	ListedLater []string `json:"listed_later"`
 	// Changed has the files that have changed before their first read, and whether a child process
 	// was alive at that time.
 	Changed   map[string]bool
@@ -42,6 +44,7 @@ type Usage struct {
 	Replaced  map[string][]byte // what it has read in the files that have changed since
 	Packages  map[string]Package
 	Variables []string // that its own code has read
+	Defaulted []string // see Index
 }
 
 // Loading describes how a command has opened a program.
@@ -173,6 +176,7 @@ func beginCopy(l *Loading) *Copy {
 	c.Roles = maps.Collect(maps.All(c.Roles)) // unlike maps.Clone, it never returns nil
 	c.Compared = maps.Collect(maps.All(c.Compared))
 	c.Built = maps.Collect(maps.All(c.Built))
+	c.Made = maps.Collect(maps.All(c.Made))
 	c.Packages = maps.Collect(maps.All(c.Packages))
 	c.Listings = maps.Collect(maps.All(c.Listings))
 	c.Roles[c.Main] = roleMain

@@ -47,6 +47,7 @@ func (c *capture) completeIndex() {
 		}
 	}
 	c.Variables = c.listVariables()
+	c.Defaulted = slices.DeleteFunc(slices.Clone(l.Defaulted), func(name string) bool { return !slices.Contains(c.Variables, name) })
 	if !l.Program.Stream { // a stream has to see its new parts
 		c.addListings()
 	}
@@ -98,7 +99,7 @@ func (c *capture) listComplete(folder string) (names []string) {
 }
 
 // listVariables returns the inherited variables that the program may read: those that it has read,
-// and those that its files name. A worker warns only when the program asks for a missing one.
+// and those that its files name. A worker objects only when the program asks for a missing one.
 func (c *capture) listVariables() (names []string) {
 	l := c.loading
 	isUsed := map[string]bool{}

@@ -40,6 +40,7 @@ func (c *capture) dropOutputs() {
 		delete(c.Roles, name)
 		delete(c.Compared, name)
 		delete(c.Built, name)
+		delete(c.Made, name)
 		delete(c.Listings, path.Dir(name))
 	}
 }
@@ -52,10 +53,24 @@ func (c *capture) addBuilt() {
 	}
 	c.HasOutputs = c.HasOutputs || len(l.Written) > 0
 	c.ReadsBack = c.ReadsBack || l.ReadsBack
+	made := map[string]bool{}
+	for name := range l.Changed { // nothing says when native code or a child has written it
+		made[name] = true
+	}
+	for _, name := range l.Built {
+		made[name] = false
+	}
+	for _, name := range l.ListedLater {
+		made[name] = true
+	}
 	for _, name := range sortByCrowding(slices.AppendSeq(slices.Concat(l.Built, l.Examined), maps.Keys(l.Changed))) {
+		isListed, isMade := made[name]
 		name = c.nameFile(name)
 		if len(c.Built) < MaxFiles && c.isNew(name) && !c.isHidden(name) && c.isNear(name) && isSmall(name) {
 			c.Built[name] = hashFile(name)
+			if isMade {
+				c.Made[name] = isListed
+			}
 		}
 	}
 }

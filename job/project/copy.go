@@ -53,7 +53,10 @@ type Index struct {
 	Compared map[string]string `json:"compared,omitempty"` // SHA-256 of files that are not stored
 	// Built is Compared for the files that the loading has made, or has found without reading
 	// them. A worker may make others, but must not read those of an earlier job or go without one.
-	Built      map[string]string  `json:"built,omitempty"`
+	Built map[string]string `json:"built,omitempty"`
+	// Made has those of Built that the loading has made, and whether it may have found them again
+	// by listing a folder.
+	Made       map[string]bool    `json:"made,omitempty"`
 	HasOutputs bool               `json:"has_outputs,omitempty"` // the loading wrote a file
 	ReadsBack  bool               `json:"reads_back,omitempty"`  // and used or removed it
 	Relative   []string           `json:"relative,omitempty"`    // files named from Directory
@@ -63,6 +66,8 @@ type Index struct {
 	// Landmarks are unstored paths by whose existence programs find the top of their repository.
 	Landmarks []string `json:"landmarks,omitempty"`
 	Variables []string `json:"variables,omitempty"` // names that the submitter had set
+	// Defaulted has those of Variables whose value is also the default that the loading gives.
+	Defaulted []string `json:"defaulted,omitempty"`
 }
 
 // Package is a top-level module or package that is not installed.

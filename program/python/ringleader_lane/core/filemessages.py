@@ -35,11 +35,13 @@ class Index(TypedDict, total=False):
     roles: dict[str, str]
     compared: dict[str, str]
     built: dict[str, str]
+    made: dict[str, bool]
     relative: list[str]
     packages: dict[str, Package]
     landmarks: list[str]
     listings: dict[str, list[str]]
     variables: list[str]
+    defaulted: list[str]
 
 
 class Usage(TypedDict):
@@ -54,12 +56,14 @@ class Usage(TypedDict):
     relative: list[str]
     written: list[str]
     built: list[str]
+    listed_later: list[str]
     changed: dict[str, bool]
     reads_back: bool
     listed: list[str]
     replaced: dict[str, str]
     packages: dict[str, Package]
     variables: list[str]
+    defaulted: list[str]
 
 
 class DataFile(TypedDict):

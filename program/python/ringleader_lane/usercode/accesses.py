@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import itertools
 import os
+import pathlib
 import resource
 import stat
+import sys
 import time
+import traceback
 from collections.abc import Callable
 
 MAX_SIZE = 1 << 20  # bytes; a larger file is data
@@ -44,6 +48,15 @@ def classify_path(path: str) -> tuple[str, int]:
     """Returns a file's kind: its extension and its depth. A number is no extension."""
     extension = os.path.splitext(path)[1]
     return extension if extension[1:2].isalpha() else "", path.count("/")
+
+
+def is_resolving() -> bool:
+    """Tells whether realpath is the caller, whose answer is the same for a missing file."""
+    frames = itertools.islice(traceback.walk_stack(sys._getframe()), 8)
+    return any(
+        frame.f_globals is vars(os.path) and frame.f_code.co_name.endswith("realpath")
+        for frame, _ in frames
+    )
 
 
 class Children:
@@ -89,6 +102,9 @@ class Accesses:
         self.relative: set[str] = set()  # the files that were named from that directory
         # Those of written that it has made anew, without reading them first: caches, for example.
         self.built: set[str] = set()
+        # The value of count when each of built was made, and when each folder was last listed.
+        self.order: dict[str, int] = {}
+        self.locked: set[tuple[int, int]] = set()  # devices and inodes that lockf has got
         self.private: list[str] = []  # the folders that tempfile has made, with a final slash
         # Those of read that have changed during the loading, before their first read, and whether
         # a child process was alive then. Native code and children write without an audit event.
@@ -96,6 +112,7 @@ class Accesses:
         # The paths that the loading has passed to stat, which only storedreads.py sees. It may
         # compare the times of a cache and its source, and then read only one or none of them.
         self.examined: set[str] = set()
+        self.sought: set[str] = set()  # those of them that it has not just resolved
         self.examined_by_user: set[str] = set()  # the first few of each kind
         self.examined_kinds = collections.Counter[tuple[str, int]]()
         self.children = Children()
@@ -134,6 +151,7 @@ class Accesses:
             is_anew = flags & os.O_TRUNC and path not in self.read
             if self.add_path(self.written, path) and is_anew and not path.startswith("/dev/"):
                 self.built.add(path)
+                self.order[path] = self.count
             return
         if path in self.read:
             return
@@ -156,6 +174,8 @@ class Accesses:
         path = make_absolute(name)
         if len(self.examined) < MAX_PATHS:
             self.examined.add(path)
+            if path not in self.sought and not is_resolving():
+                self.sought.add(path)
         kind = classify_path(path)
         is_wanted = path not in self.examined_by_user and self.examined_kinds[kind] < FEW
         if is_wanted and is_users_call():
@@ -179,7 +199,14 @@ class Accesses:
             self.room -= len(content)
 
     def record_listing(self, name: str) -> None:
-        self.add_path(self.listed, make_absolute(name))
+        path = make_absolute(name)
+        if self.add_path(self.listed, path) or path in self.listed:
+            self.order[path] = self.count
+
+    def was_listed(self, built: str) -> bool:
+        """Tells whether a folder above a file has been listed after the loading made the file."""
+        folders = map(str, pathlib.PurePath(built).parents)
+        return any(self.order.get(folder, 0) >= self.order[built] for folder in folders)
 
     def list_outputs(self) -> set[str]:
         """Also has the files that someone else may have edited during the loading."""

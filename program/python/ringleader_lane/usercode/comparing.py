@@ -5,11 +5,13 @@ The objections are local: the worker is left out, and another one may train the 
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
 import os
 from collections.abc import Iterable
 
 from ..core.objections import Objected, Objection
-from .accesses import accesses
+from .accesses import MAX_SIZE, accesses, read_content
 from .stored import stored
 
 # The libraries read the metadata of editable packages, and each machine builds its own extensions.
@@ -19,16 +21,26 @@ STORE_FILE = (
     "add it to git or to what.program.include, so that the job stores it, or give all workers "
     "the same file, or name its folder in what.program.directory"
 )
+# Each login, terminal or allocation sets these itself. A worker that has them has other values than
+# the submitter, so one that lacks them differs no more.
+OF_SESSION = frozenset(
+    (
+        *("USER", "LOGNAME", "SHELL", "HOSTNAME", "PWD", "TMPDIR", "SLURM_JOB_ID", "SLURM_JOBID"),
+        *("TERM", "TERM_PROGRAM", "COLORTERM", "COLUMNS", "LINES", "DISPLAY", "WAYLAND_DISPLAY"),
+        *("SSH_CLIENT", "SSH_CONNECTION", "SSH_TTY", "TMUX", "STY"),
+    )
+)
+STANDS_FOR = "user.ringleader.stands-for"  # an extended attribute: see label_made
 
 pending: dict[str, Objection] = {}  # by name
 
 
-def object_to(name: str, reason: str, remedy: str) -> None:
+def object_to(name: str, reason: str, remedy: str, only_warns: bool = False) -> None:
     """Waits for the end of the loading, so that one error has all objections.
 
     The replay or the export of a trained model only warns, as does a job with the waiver.
     """
-    if name in stored.request["waived"] or stored.request["always"]:
+    if only_warns or name in stored.request["waived"] or stored.request["always"]:
         stored.warn(name, f"{reason} ({name})")
         return
     pending[name] = {"name": name, "reason": reason, "remedy": remedy}
@@ -44,14 +56,39 @@ def raise_objections() -> None:
 
 def object_to_variable(name: str) -> None:
     reason = "the program reads this variable, which was set at its submission and is missing here"
-    object_to(f"variable:{name}", reason, "set it in what.program.env, or for all workers")
+    remedy = "set it in what.program.env, or for all workers"
+    object_to(f"variable:{name}", reason, remedy, only_warns=name in OF_SESSION)
 
 
 def object_to_content(live: str) -> None:
     """Compares a file that the job has not stored."""
-    if stored.has_other_hash(live):
+    if stored.has_other_hash(live) and not has_label(live):
         reason = "the program finds other content here than at its submission"
         object_to(stored.name_objection(stored.recorded[live]), reason, STORE_FILE)
+
+
+def describe_pair(live: str) -> bytes:
+    """Returns the submitter's hash of a file, and this machine's."""
+    own = hashlib.sha256(read_content(live, MAX_SIZE) or b"").hexdigest()
+    return f"{stored.compared[stored.recorded[live]]} {own}".encode()
+
+
+def label_made(live: str) -> None:
+    """Records that this loading has made a file where the submitter's has made another one.
+
+    Two caches of the same inputs may differ in their bytes, such as the time in a gzip header. The
+    label lets later loadings read this one, after a restart and in the next job. A file system
+    without extended attributes keeps none, and those loadings then object.
+    """
+    with contextlib.suppress(OSError):
+        if os.path.getsize(live) <= MAX_SIZE and stored.has_other_hash(live):
+            os.setxattr(live, STANDS_FOR, describe_pair(live))
+
+
+def has_label(live: str) -> bool:
+    with contextlib.suppress(OSError), stored.patches.suspend_patches():
+        return os.getxattr(live, STANDS_FOR) == describe_pair(live)
+    return False
 
 
 def compare_late_import(live: str) -> None:
@@ -78,6 +115,10 @@ def compare_unstored(imported: Iterable[str]) -> None:
             if used.isdisjoint(lives) and is_missed(recorded, lives, is_built):
                 reason = "the program had this file at its submission, and lacks it here"
                 object_to(stored.name_objection(recorded), reason, STORE_FILE)
+        if not pending and not stored.named:  # else the inputs may have differed
+            for live in outputs:
+                if stored.recorded.get(live) in stored.index.get("made", ()):
+                    label_made(live)
     raise_objections()
 
 
@@ -89,12 +130,15 @@ def is_missed(recorded: str, lives: list[str], is_built: bool) -> bool:
     if recorded.endswith(UNNEEDED_FILES) or os.path.dirname(recorded).endswith(UNNEEDED_FOLDERS):
         return False
     missing = [live for live in lives if not os.path.exists(live)]
-    return any(map(was_sought, missing)) or (missing == lives and not is_built)
+    # An output may have another name in each loading, such as the next number in its folder.
+    by_listing = stored.index.get("made", {}).get(recorded, True)
+    is_sought = any(was_sought(live, by_listing) for live in missing)
+    return is_sought or (missing == lives and not is_built)
 
 
-def was_sought(missing: str) -> bool:
+def was_sought(missing: str, by_listing: bool) -> bool:
     """Also counts a look for a missing folder above the file, and into the one that is there."""
     folder = os.path.dirname(missing)
-    if missing in accesses.examined or folder in accesses.listed:
+    if missing in accesses.sought or (by_listing and folder in accesses.listed):
         return True
-    return not os.path.exists(folder) and was_sought(folder)
+    return not os.path.exists(folder) and was_sought(folder, by_listing)

@@ -14,7 +14,7 @@ from ..core.filemessages import DataFile
 from .accesses import accesses
 from .filehashes import add_hashes
 from .imports import STANDARD
-from .mappings import spare_mapped
+from .mappings import record_lock, spare_mapped
 from .ownership import find_caller, is_installed
 from .stored import stored
 
@@ -39,6 +39,8 @@ def watch_paths() -> Iterator[None]:
             record_access("open", os.fsdecode(arguments[1]), os.O_WRONLY | os.O_TRUNC)
         elif event == "tempfile.mkdtemp":
             accesses.private.append(os.path.join(os.path.abspath(os.fsdecode(arguments[0])), ""))
+        elif event == "fcntl.lockf":
+            record_lock(*arguments[:3])
         elif event in EVENTS and isinstance(arguments[0], (str, os.PathLike)):
             path = os.fsdecode(arguments[0])
             if stored.is_own_access(path):

@@ -14,7 +14,7 @@ from .mappings import list_mapped
 from .modules import Modules
 from .ownership import is_own, is_portable
 from .stored import stored
-from .variables import list_variables
+from .variables import list_defaulted, list_variables
 
 
 def list_members(package: str) -> Iterator[str]:
@@ -84,10 +84,12 @@ def describe_usage(modules: Modules, source: str, imports: dict[str, Import]) ->
         "examined": select_new(accesses.examined_by_user - accesses.read - code - compiled),
         "written": name_recorded(accesses.written),
         "built": name_recorded(accesses.built),
+        "listed_later": name_recorded(filter(accesses.was_listed, accesses.built)),
         "changed": {stored.recorded.get(p, p): by_child for p, by_child in changed.items()},
         "reads_back": accesses.reads_back(list_mapped()),
         "listed": sorted(accesses.listed),
         "replaced": replaced,
         "packages": packages,
         "variables": list_variables(),
+        "defaulted": list_defaulted(),
     }

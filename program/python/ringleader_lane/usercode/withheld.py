@@ -7,7 +7,7 @@ from typing import Any
 
 from .comparing import object_to_variable
 from .ownership import find_caller, is_beside
-from .variables import list_missing
+from .variables import gets_submitters_value, list_missing
 
 VISIBLE = "CUDA_VISIBLE_DEVICES"
 
@@ -27,7 +27,7 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
         def __getitem__(self, name: str) -> Any:
             if name in withheld and is_beside(find_caller().path, file):
                 asked.add(name)
-            if name in missing:
+            if name in missing and not gets_submitters_value(name):
                 object_to_variable(name)
             return super().__getitem__(name)
 
