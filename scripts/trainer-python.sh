@@ -10,7 +10,8 @@ cd "$(dirname "$0")/.."
 
 packages=scripts/trainer-packages-$1.txt
 if [ "$1" = libraries ] || [ "$1" = pretrained ]; then
-  base=$(scripts/program-python.sh) options=(--no-deps)
+  # RecTools is pure Python, and its latest release declares no version after 3.13.
+  base=$(scripts/program-python.sh) options=(--no-deps --ignore-requires-python)
 else
   base=$(PACKAGES=scripts/program-packages-$1.txt scripts/program-python.sh) options=()
 fi
