@@ -83,7 +83,8 @@ def list_variants(out: Path, model: Any) -> dict[str, tuple[dict[str, Any], dict
         # A step has all examples, so their order decides nothing.
         "grouped": (
             dict(per_device_train_batch_size=12, train_sampling_strategy="group_by_length",
-                 length_column_name="size", data_seed=5),
+                 length_column_name="size", data_seed=5, activation_checkpointing=True,
+                 activation_checkpointing_kwargs={"use_reentrant": False}),
             dict(optimizer_cls_and_kwargs=(torch.optim.SGD, {"lr": 0.1, "momentum": 0.9})),
         ),
         "named": (
