@@ -18,6 +18,7 @@ from .ownership import SourceLine
 from .shown import FUNCTIONS, name_node, parse_file
 
 DIVIDING = "div", "div_", "divide", "true_divide"
+CONVERTING = "item", "tolist", "cpu", "numpy", "unbind"
 SUMMING = "all_reduce", "reduce"
 
 
@@ -32,12 +33,13 @@ def is_divided(line: SourceLine, processes: int) -> bool:
     except (SyntaxError, ValueError, RecursionError, StopIteration):
         return False
     scope = list(ast.walk(source.find_parent(call, *FUNCTIONS, ast.Module)))
-    sums = {name_summed(node) for node in scope if is_sum(node)}
+    sums = {name for node in scope if is_sum(node) for name in list_names(node, scope)}
+    own = list_names(call, scope)
     for dividend, divisor in filter(None, map(split_division, scope)):
         is_ratio = not sums.isdisjoint(list_parts(divisor))
-        if is_ratio and name_summed(call) in list_parts(divisor) | list_parts(dividend):
+        if is_ratio and own & (list_parts(divisor) | list_parts(dividend)):
             return True
-        if name_summed(call) in list_parts(dividend) and is_count(divisor, frame, processes):
+        if own & list_parts(dividend) and is_count(divisor, frame, processes):
             return True
     return False
 
@@ -46,8 +48,26 @@ def is_sum(node: ast.AST) -> TypeGuard[ast.Call]:
     return isinstance(node, ast.Call) and name_node(node.func) in SUMMING and bool(node.args)
 
 
-def name_summed(call: ast.Call) -> str:
-    return ast.unparse(call.args[0])
+def list_names(call: ast.Call, scope: list[ast.AST]) -> set[str]:
+    """Returns the summed value, and the targets of later lines such as `a, b = total.tolist()`."""
+    names = {summed := ast.unparse(call.args[0])}
+    for node in scope:
+        if not isinstance(node, ast.Assign) or node.lineno < call.lineno:
+            continue
+        if is_taken_from(node.value, summed):
+            for target in node.targets:
+                names.update(map(ast.unparse, getattr(target, "elts", [target])))
+    return names
+
+
+def is_taken_from(node: ast.expr, summed: str) -> bool:
+    """Tells whether an expression only selects from a value, or converts it."""
+    if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
+        return node.func.attr in CONVERTING and is_taken_from(node.func.value, summed)
+    if isinstance(node, ast.Tuple):
+        return all(is_taken_from(element, summed) for element in node.elts)
+    is_element = isinstance(node, ast.Subscript) and is_taken_from(node.value, summed)
+    return is_element or ast.unparse(node) == summed
 
 
 def list_parts(expression: ast.AST) -> set[str]:
