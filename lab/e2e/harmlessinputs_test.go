@@ -60,6 +60,8 @@ out.mkdir(exist_ok=True)
 if "RINGLEADER_JOB_ID" not in os.environ:
     pathlib.Path("extra/words.txt").write_text("many")
 os.listdir("extra")`, refusal: "objection file:extra/words.txt"},
+		{name: "an untracked file beside stored ones", before: "echo 5 > a.boost", code: `[p.read_text() for p in pathlib.Path().glob("*.boost")]`, refusal: "objection file:a.boost"},
+		{name: "a log beside stored files", code: `os.listdir(); pathlib.Path(f"{os.getpid()}.log").write_text("loaded")`},
 		{name: "the worker's own cache", code: cachesWithAHeader, between: []string{"true"}},
 		{name: "an edited cache", before: "rm " + machine + "/cache.txt", code: cachesWithAHeader, between: []string{"printf 5 >> cache.txt"}, refusal: "objection file:cache.txt"},
 	} {

@@ -135,7 +135,10 @@ def wrap_listing(plain: Function, present: Callable[[str, list[str]], object]) -
             return plain(path)
         with stored.patches.suspend_patches():
             names = list_names(find_live(path, {}))
-        return plain(path) if names is None else present(os.fspath(path), names)
+        if names is None:
+            return plain(path)
+        sys.audit("os.listdir", path)  # as plain would: unstored files may be missing from it
+        return present(os.fspath(path), names)
 
     return imitate(plain, list_folder)
 
