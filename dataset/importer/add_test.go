@@ -313,13 +313,17 @@ func TestAddOwnVectors(t *testing.T) {
 	}
 }
 
-func TestExpressionsWithEitherFormOfLambda(t *testing.T) {
+// TestExpressionsKeepTheirMeaning has conditions that DuckDB 2 would read otherwise, or refuse.
+func TestExpressionsKeepTheirMeaning(t *testing.T) {
 	slowtest.Mark(t)
-	log := put(t, "log.csv", "user,time,item\na,2024-01-05,x\na,2024-01-06,y\na,2024-01-07,z\n")
-	for _, lambda := range []string{"v -> v <> 'y'", "lambda v: v <> 'y'"} {
-		o := importer.Options{Sources: []string{log}, Out: t.TempDir(), Where: "len(list_filter([item], " + lambda + ")) > 0", Cut: importer.CutAtEnd}
+	log := put(t, "log.csv", "user,time,item,n\na,2024-01-05,x,1\na,2024-01-06,y,0\na,2024-01-07,yz,1\n")
+	for _, condition := range []string{
+		"len(list_filter([item], v -> v <> 'y')) > 0", "len(list_filter([item], lambda v: v <> 'y')) > 0",
+		"item !~ 'y'", "1 // CAST(n AS INTEGER) IS NOT NULL",
+	} {
+		o := importer.Options{Sources: []string{log}, Out: t.TempDir(), Where: condition, Cut: importer.CutAtEnd}
 		if q := imported(t, o).User(0); len(q.TimeMS) != 2 {
-			t.Errorf("%s: %+v; want two actions", lambda, q)
+			t.Errorf("%s: %+v; want two actions", condition, q)
 		}
 	}
 }

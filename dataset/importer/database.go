@@ -72,8 +72,11 @@ func openDatabase(ctx context.Context, dir string, o *Options) (*database, error
 		"SET autoinstall_known_extensions = false", // an import must not fetch code
 		"SET autoload_known_extensions = false",
 		"SET TimeZone = 'UTC'", // the machine's time zone must not matter
-		// Data sets store their users' expressions, which may write a lambda as x -> x + 1.
+		// Data sets store their users' expressions, which must keep the meaning of DuckDB 1.
 		"SET lambda_syntax = 'ENABLE_SINGLE_ARROW'",
+		"SET regex_match_operator_semantics = 'full'",
+		"SET error_on_division_by_zero = false",
+		"SET table_function_identifier_conversion = 'ENABLE_IMPLICIT_STRING'",
 		"SET temp_directory = " + quoteText(dir),
 		// Without this setting, queries sort where the order matters.
 		fmt.Sprint("SET preserve_insertion_order = ", db.keepsOrder),
