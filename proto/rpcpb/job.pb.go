@@ -9,12 +9,11 @@
 package rpcpb
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -3018,7 +3017,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\rshard_seconds\x18\v \x03(\x01R\fshardSeconds\x12\x14\n" +
 	"\x05steps\x18\f \x01(\x03R\x05steps\x12\x1c\n" +
 	"\tevaluates\x18\r \x01(\bR\tevaluates\x12#\n" +
-	"\rcompute_share\x18d \x01(\x01R\fcomputeShare\"\xaf\x01\n" +
+	"\rcompute_share\x18d \x01(\x01R\fcomputeShare\"\xd6\x01\n" +
 	"\vStoredFiles\x12\x18\n" +
 	"\aarchive\x18\x01 \x01(\tR\aarchive\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x05R\x05count\x12\x1b\n" +
@@ -3026,7 +3025,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x06commit\x18\x04 \x01(\tR\x06commit\x12\x14\n" +
 	"\x05dirty\x18\x05 \x01(\bR\x05dirty\x12\x1d\n" +
 	"\n" +
-	"on_cluster\x18\x06 \x01(\bR\tonClusterJ\x06\b\xb4\x01\x10\xb7\x01*\xc9\x01\n" +
+	"on_cluster\x18\x06 \x01(\bR\tonClusterJ\x06\b\xb4\x01\x10\xb7\x01R\topened_inR\n" +
+	"resumed_inR\x0erelative_paths*\xc9\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +

@@ -9,12 +9,11 @@
 package rpcpb
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -3920,7 +3919,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1e\n" +
 	"\n" +
 	"objections\x18\x04 \x01(\tR\n" +
-	"objections\"\xd6\a\n" +
+	"objections\"\xf1\a\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3962,7 +3961,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"objections\x18\xc8\x01 \x01(\tR\n" +
 	"objections\x12)\n" +
 	"\x10first_epoch_step\x18\xc9\x01 \x01(\x03R\x0efirstEpochStep\x12+\n" +
-	"\x11first_epoch_after\x18\xca\x01 \x01(\x03R\x0ffirstEpochAfterJ\x06\b\xb4\x01\x10\xb5\x01J\x06\b\xb5\x01\x10\xb6\x01\"\xbc\x06\n" +
+	"\x11first_epoch_after\x18\xca\x01 \x01(\x03R\x0ffirstEpochAfterJ\x06\b\xb4\x01\x10\xb5\x01J\x06\b\xb5\x01\x10\xb6\x01R\topened_inR\x0erelative_paths\"\xbc\x06\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +

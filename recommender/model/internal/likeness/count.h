@@ -5,7 +5,8 @@
 // -std=c23 disables contraction.
 #include "fast.h"
 
-#define VECTOR(type, name, bytes) typedef type name __attribute__((vector_size(bytes), aligned(4), may_alias))
+#define VECTOR(type, name, bytes)                                                                  \
+  typedef type name __attribute__((vector_size(bytes), aligned(4), may_alias))
 VECTOR(float, floats, 4 * LANES);
 VECTOR(int32_t, ints, 4 * LANES);
 VECTOR(float, half_floats, 2 * LANES);
@@ -19,7 +20,8 @@ enum { RANGES = 7, SAME_INTEREST = RANGES, SAME_ITEM, LIKENESSES, WEIGHTS = 4, A
 
 // multiply_two writes ieee.DotProduct of each candidate with a and with b. Two products at a time
 // keep the processor's adders busy.
-INLINE void multiply_two(floats *out, const floats *columns, const float *a, const float *b, int64_t dim) {
+INLINE void multiply_two(floats *out, const floats *columns, const float *a, const float *b,
+                         int64_t dim) {
   floats sums[2][4] = {0};
   int64_t c = 0;
   for (; c + 4 <= dim; c += 4) {
@@ -54,7 +56,8 @@ INLINE void take_half_logs(half_floats *counts) {
     UNROLL for (int i = 0; i < N; i++) sum[i] = sum[i] * z[i] + 1.0 / (2 * k + 1);
   }
   UNROLL for (int i = 0; i < N; i++) {
-    doubles log = e[i] * 6.93147180369123816490e-01 + (2 * (s[i] * sum[i]) + e[i] * 1.90821492927058770002e-10);
+    doubles log = e[i] * 6.93147180369123816490e-01 +
+                  (2 * (s[i] * sum[i]) + e[i] * 1.90821492927058770002e-10);
     counts[i] = __builtin_convertvector(log / 2, half_floats);
   }
 }
@@ -79,7 +82,8 @@ TARGET void COUNT(LIKENESS_COUNT_PARAMETERS) {
       int n = actions - from < ACTIONS ? actions - from : ACTIONS;
       floats cosines[ACTIONS];
       for (int i = 0; i < n; i += 2) {
-        multiply_two(cosines + i, columns, unit + items[i] * dim, unit + items[i + 1 < n ? i + 1 : i] * dim, dim);
+        multiply_two(cosines + i, columns, unit + items[i] * dim,
+                     unit + items[i + 1 < n ? i + 1 : i] * dim, dim);
       }
       UNROLL for (int k = 0; k < LIKENESSES; k++) {
         floats sums[WEIGHTS];
@@ -91,17 +95,20 @@ TARGET void COUNT(LIKENESS_COUNT_PARAMETERS) {
             share = 1 - (floats)((ints)(cosines[i] - centres[k]) & 0x7FFFFFFF) / widths[k];
             is_alike = share > 0;
           } else {
-            is_alike = k == SAME_INTEREST ? own_interest == interest[items[i]] : own_item == items[i];
+            is_alike =
+                k == SAME_INTEREST ? own_interest == interest[items[i]] : own_item == items[i];
           }
           share = (floats)((ints)share & is_alike);
-          UNROLL for (int j = 0; j < WEIGHTS; j++) sums[j] += share * weights[(from + i) * WEIGHTS + j];
+          UNROLL for (int j = 0; j < WEIGHTS; j++) sums[j] +=
+              share * weights[(from + i) * WEIGHTS + j];
         }
         UNROLL for (int j = 0; j < WEIGHTS; j++) counts[k][j] = sums[j];
       }
     }
     for (int k = 0; k < LIKENESSES; k++) take_half_logs((half_floats *)counts[k]);
     for (int i = 0; i < size; i++) {
-      for (int k = 0; k < LIKENESSES * WEIGHTS; k++) out[(first + i) * stride + k] = counts[k / WEIGHTS][k % WEIGHTS][i];
+      for (int k = 0; k < LIKENESSES * WEIGHTS; k++)
+        out[(first + i) * stride + k] = counts[k / WEIGHTS][k % WEIGHTS][i];
     }
   }
 }

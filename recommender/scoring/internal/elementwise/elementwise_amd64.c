@@ -23,22 +23,28 @@ AVX2 static inline __m256d log1p_of(__m256d x, const double *table) {
   __m256d odd = _mm256_loadu2_m128d(table + row[3], table + row[1]);
   __m256d mantissa = _mm256_castsi256_pd((bits & 0x000FFFFFFFFFFFFF) | 0x3FF0000000000000);
   // With the bits of 2^52 in front, the biased exponent becomes a double.
-  __m256d exponent = _mm256_castsi256_pd(_mm256_srli_epi64(bits, 52) | 0x4330000000000000) - (0x1p52 + 1023);
+  __m256d exponent =
+      _mm256_castsi256_pd(_mm256_srli_epi64(bits, 52) | 0x4330000000000000) - (0x1p52 + 1023);
   __m256d is_tabled = _mm256_cmp_pd(x, _mm256_set1_pd(1. / 256), _CMP_GE_OQ);
   __m256d r = _mm256_blendv_pd(x, mantissa * _mm256_unpackhi_pd(even, odd) - 1, is_tabled);
-  __m256d tabled = _mm256_and_pd(exponent * 0.693147180559945309417 + _mm256_unpacklo_pd(even, odd), is_tabled);
+  __m256d tabled =
+      _mm256_and_pd(exponent * 0.693147180559945309417 + _mm256_unpacklo_pd(even, odd), is_tabled);
   return tabled + r * (1 - r * (1. / 2 - r * (1. / 3 - r * (1. / 4 - r * (1. / 5)))));
 }
 
 AVX2 void elementwise_log1p(float *to, const double *x, int64_t n, const double *table) {
-  for (int64_t i = 0; i < n; i += 4) _mm_storeu_ps(to + i, _mm256_cvtpd_ps(log1p_of(_mm256_loadu_pd(x + i), table)));
+  for (int64_t i = 0; i < n; i += 4)
+    _mm_storeu_ps(to + i, _mm256_cvtpd_ps(log1p_of(_mm256_loadu_pd(x + i), table)));
 }
 
-AVX2 void elementwise_asinh(float *to, const float *from, int64_t n, double factor, double divisor, const double *table) {
+AVX2 void elementwise_asinh(float *to, const float *from, int64_t n, double factor, double divisor,
+                            const double *table) {
   const __m256d sign = _mm256_set1_pd(-0.0);
   for (int64_t i = 0; i < n; i += 4) {
     __m256d x = factor * _mm256_cvtps_pd(_mm_loadu_ps(from + i)) / divisor;
-    __m256d y = log1p_of(_mm256_andnot_pd(sign, x) + x * x / (1 + _mm256_sqrt_pd(1 + x * x)), table);
-    _mm_storeu_ps(to + i, _mm256_cvtpd_ps(_mm256_or_pd(_mm256_andnot_pd(sign, y), _mm256_and_pd(sign, x))));
+    __m256d y =
+        log1p_of(_mm256_andnot_pd(sign, x) + x * x / (1 + _mm256_sqrt_pd(1 + x * x)), table);
+    _mm_storeu_ps(to + i,
+                  _mm256_cvtpd_ps(_mm256_or_pd(_mm256_andnot_pd(sign, y), _mm256_and_pd(sign, x))));
   }
 }
