@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker"
 )
 
@@ -31,9 +32,9 @@ func (s heldCurves) List(ctx context.Context, prefix string) ([]checkpoints.Info
 	return s.Store.List(ctx, prefix)
 }
 
-// TestNextJobBesideASlowStore lets a worker train a second job while the store of its first job has
-// not yet taken that job's curves. The second job's curves must not wait for that store, and each
-// store must end with the losses of its own job.
+// TestNextJobBesideASlowStore lets a worker train a second job while the store of a cancelled one
+// has not yet taken that job's curves. The second job's curves must not wait for that store, and
+// each store must end with the losses of its own job.
 func TestNextJobBesideASlowStore(t *testing.T) {
 	firstJob := []string{"what.steps=6", "how.deadlines.store=1h"}
 	secondJob := []string{"what.seed=2", "how.store=second"}
@@ -56,7 +57,10 @@ func TestNextJobBesideASlowStore(t *testing.T) {
 			}
 		}
 		c.startWorker("w0")
-		c.waitForSuccess(c.submitJob(1, firstJob...))
+		first := c.submitJob(1, firstJob...)
+		c.waitForState(first, rpcpb.JobState_JOB_STATE_FINISHING) // its checkpoint waits for the curves
+		c.controlJob(first, rpcpb.JobAction_JOB_ACTION_CANCEL)
+		c.waitForState(first, rpcpb.JobState_JOB_STATE_CANCELLED)
 		c.waitForSuccess(c.submitJob(1, secondJob...))
 		synctest.Wait()
 		if got := c.readLosses(firstStore); len(got) > 0 {

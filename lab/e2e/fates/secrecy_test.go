@@ -38,7 +38,7 @@ func (r *recording) add(b []byte) {
 func compressed(t *testing.T, text []byte) float64 {
 	t.Helper()
 	var out bytes.Buffer
-	w, err := flate.NewWriter(&out, flate.BestSpeed)
+	w, err := flate.NewWriter(&out, flate.HuffmanOnly)
 	if err == nil {
 		_, err = w.Write(text)
 	}
