@@ -40,6 +40,7 @@ var volatile = []rewrite{
 	{`^(coordinator|job|worker) list`, `  +`, "  "},
 	{`^coordinator list`, `(leads  |"index": )\d+`, "${1}0"},
 	{`^worker list`, `("(?:cpus|memory_bytes)": )[\d.e-]+`, "${1}0"},
+	{`^worker list`, `(gcc-[\d.]+)-[0-9a-f]{8}`, "$1"}, // TestSourceOfTheClass guards this hash
 	{`^job list`, `  \d+[smhd]  `, "  AGE  "},
 }
 
