@@ -10,6 +10,7 @@ from .accesses import accesses
 from .stored import is_below, stored
 
 SECOND = 10**9
+LONG_AGO = 315_619_200 * SECOND  # 2 January 1980; zip files cannot hold earlier times
 
 
 def backdate_outputs() -> None:
@@ -17,15 +18,23 @@ def backdate_outputs() -> None:
 
     A program that compares times then rebuilds its cache from those edits.
     """
-    if not stored.edit_times:
-        return
-    before_edits = min(stored.edit_times.values()) - SECOND
+    if stored.edit_times:
+        date_outputs(min(stored.edit_times.values()) - SECOND)
+
+
+def outdate_outputs() -> None:
+    """Dates what a refused loading has written before any source, since its inputs were wrong."""
+    with stored.patches.suspend_patches():
+        date_outputs(LONG_AGO)
+
+
+def date_outputs(time_ns: int) -> None:
     for path in accesses.list_outputs():
         with contextlib.suppress(OSError):
             status = os.stat(path)
             is_new = os.path.isfile(path) and status.st_mtime_ns >= accesses.began
             if is_new and not stored.find_role(path):
-                os.utime(path, ns=(status.st_atime_ns, before_edits))
+                os.utime(path, ns=(status.st_atime_ns, time_ns))
 
 
 def warn_of_outputs() -> None:

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 
 from ..core.objections import Objected, Objection
 from .accesses import MAX_SIZE, accesses, read_content
+from .caches import outdate_outputs
 from .stored import stored
 
 # The libraries read the metadata of editable packages, and each machine builds its own extensions.
@@ -51,6 +52,7 @@ def object_to(name: str, reason: str, remedy: str, only_warns: bool = False) -> 
 def raise_objections() -> None:
     found = [pending.pop(name) for name in sorted(pending)]
     if found:
+        outdate_outputs()
         raise Objected(found, local=True)
 
 
