@@ -58,7 +58,7 @@ func TestNextJobBesideASlowStore(t *testing.T) {
 		}
 		c.startWorker("w0")
 		first := c.submitJob(1, firstJob...)
-		c.waitForState(first, rpcpb.JobState_JOB_STATE_FINISHING) // its checkpoint waits for the curves
+		c.waitForState(first, rpcpb.JobState_JOB_STATE_FINISHING) // waits for its curves
 		c.controlJob(first, rpcpb.JobAction_JOB_ACTION_CANCEL)
 		c.waitForState(first, rpcpb.JobState_JOB_STATE_CANCELLED)
 		c.waitForSuccess(c.submitJob(1, secondJob...))
