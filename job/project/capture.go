@@ -34,7 +34,7 @@ type Usage struct {
 	Relative  []string // those that it has named from Directory
 	Written   []string // its outputs
 	Built     []string // those of Written that it has made anew
-	// ListedLater has those of Built that a later listing of a folder may have shown to it.
+	// ListedLater names the files in Built whose folder the loading listed after it made them.
 	ListedLater []string `json:"listed_later"`
 	// Changed has the files that have changed before their first read, and whether a child process
 	// was alive at that time.

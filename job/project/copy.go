@@ -54,8 +54,8 @@ type Index struct {
 	// Built is Compared for the files that the loading has made, or has found without reading
 	// them. A worker may make others, but must not read those of an earlier job or go without one.
 	Built map[string]string `json:"built,omitempty"`
-	// Made has those of Built that the loading has made, and whether it may have found them again
-	// by listing a folder.
+	// Made has an entry for each file in Built that the loading created. The value is true if the
+	// loading may have found the file again by listing its folder.
 	Made       map[string]bool    `json:"made,omitempty"`
 	HasOutputs bool               `json:"has_outputs,omitempty"` // the loading wrote a file
 	ReadsBack  bool               `json:"reads_back,omitempty"`  // and used or removed it
@@ -66,7 +66,7 @@ type Index struct {
 	// Landmarks are unstored paths by whose existence programs find the top of their repository.
 	Landmarks []string `json:"landmarks,omitempty"`
 	Variables []string `json:"variables,omitempty"` // names that the submitter had set
-	// Defaulted has those of Variables whose value is also the default that the loading gives.
+	// Defaulted names the variables whose value was the same as the program's own default.
 	Defaulted []string `json:"defaulted,omitempty"`
 }
 
