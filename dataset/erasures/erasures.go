@@ -52,11 +52,12 @@ func (l Ledger) String() string { return cmp.Or(l.folder.Join(l.name).String(), 
 
 // Read returns the erased users.
 //
-// A bucket may refuse a missing object just as it refuses an existing one, so its refusal cannot be
-// an error. note is then told that the ledger is not applied.
+// A bucket may refuse a missing object just as it refuses an existing one. If it refuses a listing
+// too, nothing tells the two apart, and note is told that the ledger is not applied. An error would
+// stop every reader that may see only its data set, even if nobody has ever been erased.
 func (l Ledger) Read(ctx context.Context, note func(string)) (dataset.Erased, error) {
 	text, err := l.readText(ctx)
-	if errors.Is(err, checkpoints.ErrDenied) {
+	if errors.Is(err, checkpoints.ErrDenied) && !errors.Is(err, errListed) {
 		note(fmt.Sprintf("the bucket refuses %s; if that file exists, allow reading it, or users who were erased later may return", l))
 		return dataset.Erased{}, nil
 	}
@@ -79,6 +80,9 @@ func (l Ledger) readText(ctx context.Context) (text []byte, err error) {
 	} else if !l.folder.IsZero() {
 		err = l.useStore(ctx, func(store checkpoints.Store) (err error) {
 			text, err = checkpoints.ReadObject(ctx, store, l.name, maxLedger)
+			if errors.Is(err, checkpoints.ErrDenied) {
+				return l.explainRefusal(ctx, store, err)
+			}
 			return err
 		})
 	}
@@ -86,6 +90,20 @@ func (l Ledger) readText(ctx context.Context) (text []byte, err error) {
 		return nil, nil
 	}
 	return text, err
+}
+
+var errListed = errors.New("the file exists, and its users would return without it; allow reading it")
+
+// explainRefusal asks a listing whether a ledger that the bucket has refused exists.
+func (l Ledger) explainRefusal(ctx context.Context, store checkpoints.Store, refusal error) error {
+	listed, err := store.List(ctx, l.name)
+	switch {
+	case err != nil:
+		return err
+	case slices.ContainsFunc(listed, func(o checkpoints.Info) bool { return o.Name == l.name }):
+		return fmt.Errorf("%w: %w", refusal, errListed)
+	}
+	return checkpoints.ErrNotExist
 }
 
 func (l Ledger) useStore(ctx context.Context, use func(checkpoints.Store) error) error {

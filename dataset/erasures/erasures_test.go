@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/filemodes"
 )
@@ -55,6 +57,52 @@ func TestOnlyABucketsRefusalIsNoError(t *testing.T) {
 		_, err := Beside("s3://shop/monday", &dataset.Meta{}, open).Read(t.Context(), func(string) { notes++ })
 		if isDenied := errors.Is(cause, checkpoints.ErrDenied); (err == nil) != isDenied || (notes == 1) != isDenied {
 			t.Errorf("%v gives %v and %d notes", cause, err, notes)
+		}
+	}
+}
+
+// unreadableBucket refuses every object, whether it exists or not.
+type unreadableBucket struct {
+	checkpoints.Store
+	listErr error
+}
+
+func (unreadableBucket) Open(context.Context, string) (io.ReadCloser, error) {
+	return nil, checkpoints.ErrDenied
+}
+
+func (unreadableBucket) Stat(context.Context, string) (checkpoints.Info, error) {
+	return checkpoints.Info{}, checkpoints.ErrDenied
+}
+
+func (b unreadableBucket) List(ctx context.Context, prefix string) ([]checkpoints.Info, error) {
+	if b.listErr != nil {
+		return nil, b.listErr
+	}
+	return b.Store.List(ctx, prefix)
+}
+
+func TestListingTellsARefusedLedgerFromAMissingOne(t *testing.T) {
+	for _, c := range []struct {
+		object        string
+		listErr, want error
+		notes         int
+	}{
+		{"erased-users-abc.txt", nil, checkpoints.ErrDenied, 0},
+		{"erased-users-abc.txt.old", nil, nil, 0},
+		{"erased-users-other.txt", nil, nil, 0},
+		{"erased-users-abc.txt", checkpoints.ErrDenied, nil, 1},
+		{"erased-users-abc.txt", checkpoints.ErrUnavailable, checkpoints.ErrUnavailable, 0},
+	} {
+		bucket := unreadableBucket{mem.New(), c.listErr}
+		if err := checkpoints.WriteObject(t.Context(), bucket.Store, c.object, []byte(header), false); err != nil {
+			t.Fatal(err)
+		}
+		open := func(context.Context, string) (checkpoints.Store, error) { return bucket, nil }
+		notes := 0
+		_, err := Beside("s3://shop/monday", &dataset.Meta{Digest: "abc"}, open).Read(t.Context(), func(string) { notes++ })
+		if !errors.Is(err, c.want) || notes != c.notes {
+			t.Errorf("%+v gives %v and %d notes", c, err, notes)
 		}
 	}
 }
