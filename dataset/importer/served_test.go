@@ -307,6 +307,42 @@ func TestServedNights(t *testing.T) {
 	expectImpressions(t, "with an erasure", withActions.mustAdd(t, "", o), slices.DeleteFunc(want, func(row string) bool { return strings.HasPrefix(row, "c3 ") }))
 }
 
+// TestServedUntilBeyondTheLog: windows stay open while nothing is known of their end. They close
+// when the logs arrive, and also if only the shop's own actions go on.
+func TestServedUntilBeyondTheLog(t *testing.T) {
+	slowtest.Mark(t)
+	tr, dir, first := drawTraffic(3), t.TempDir(), importBeforeServing(t)
+	lastDay := firstServedDay + servedDays - 1
+	stopMS, endMS := startOfShopDay(firstServedDay+2)+dayMS/2, startOfShopDay(lastDay+1)
+	early := traffic{
+		pages:  slices.DeleteFunc(slices.Clone(tr.pages), func(p *served.Page) bool { return p.TimeMS >= stopMS }),
+		posted: slices.DeleteFunc(slices.Clone(tr.posted), func(a served.Action) bool { return a.TimeMS >= stopMS }),
+		own:    tr.own,
+	}
+	var newestMS int64
+	for _, p := range early.pages {
+		newestMS = max(newestMS, p.TimeMS)
+	}
+	for _, a := range slices.Concat(tr.posted, tr.own) {
+		if a.TimeMS < stopMS {
+			newestMS = max(newestMS, a.TimeMS)
+		}
+	}
+	log := tr.writeLog(t, dir, 0, stopMS)
+	ahead := first.mustAdd(t, tr.formatOwn(0, stopMS), servedOptions(log, lastDay))
+	expectImpressions(t, "ahead of the logs", ahead, tr.judgeRows(newestMS+1))
+	if again := ahead.mustAdd(t, "", servedOptions(log, lastDay)); again.Meta().Digest != ahead.Meta().Digest {
+		t.Errorf("a repeated night changes the digest")
+	}
+	rest := tr.formatOwn(stopMS, endMS)
+	expectImpressions(t, "after the servers have stopped", ahead.mustAdd(t, rest, servedOptions(log, lastDay)), early.judgeRows(endMS))
+
+	log = tr.writeLog(t, dir, stopMS, endMS)
+	whole := ahead.mustAdd(t, rest, servedOptions(log, lastDay))
+	expectImpressions(t, "once the logs have arrived", whole, tr.judgeRows(endMS))
+	expectImpressions(t, "after an empty day", whole.mustAdd(t, "", servedOptions(log, lastDay+1)), tr.judgeRows(endMS))
+}
+
 // TestServedAfterOwnImpressions: a shop has logged the same pages itself until it switches.
 func TestServedAfterOwnImpressions(t *testing.T) {
 	slowtest.Mark(t)

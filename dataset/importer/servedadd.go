@@ -120,6 +120,9 @@ func (r *servedReader) readPages(ctx context.Context) error {
 	}
 	types, err := r.loadOwnActions(ctx, fromMS-findLongest(windows))
 	if err == nil {
+		err = r.limitEnd(ctx)
+	}
+	if err == nil {
 		err = db.labelPages(ctx, windows, types)
 	}
 	if err != nil {
@@ -219,6 +222,23 @@ func (r *servedReader) loadOwnActions(ctx context.Context, fromMS int64) (types 
 	}
 	return types, r.db.exec(ctx, fmt.Sprintf("INSERT INTO acted SELECT %s, %s, t, kind, NULL, false, NULL FROM read_parquet(%s, hive_partitioning = false)",
 		wholeNumberSQL("u"), wholeNumberSQL("i"), quoteText(escapePattern(path))))
+}
+
+// limitEnd keeps windows from closing in a time of which nothing is known. If the day of the option
+// until has no page and no action, its logs may not have arrived, and a missing action proves
+// nothing. Windows then close only up to the newest row, and a later call closes the others. After
+// a day that was really empty, that merely delays some labels.
+func (r *servedReader) limitEnd(ctx context.Context) error {
+	var newestMS int64
+	query := "SELECT coalesce(max(t), 0) FROM (SELECT t FROM answers UNION ALL SELECT t FROM acted)"
+	if err := r.db.queryRow(ctx, query, &newestMS); err != nil {
+		return err
+	}
+	if endMS := max(newestMS+1, r.old.EndMS); newestMS < r.record.EndMS-dayMS && endMS < r.record.EndMS {
+		r.record.EndMS = endMS
+		r.db.decide(r.o, "served", "the day of the option until has no page and no action, so windows close only up to %s", formatTime(endMS))
+	}
+	return nil
 }
 
 // labelsSQL returns impressions.Impression.Labels. A label is unknown until its window has closed,
@@ -328,7 +348,7 @@ func (r *servedReader) reportPages(ctx context.Context, fromMS int64) error {
 		}
 	}
 	if lastMS < r.record.EndMS-dayMS {
-		r.db.decide(r.o, "warning", "the served log has no page after %s, yet windows close as if all actions up to the option until were known", formatTime(lastMS))
+		r.db.decide(r.o, "warning", "the served log has no page after %s, although the actions go on; do the servers still write it?", formatTime(lastMS))
 	}
 	r.db.decide(r.o, "served", "pages from %s to %s; the servers have dropped %d rows", formatTime(fromMS), formatTime(r.record.EndMS), lost)
 	for l, w := range r.record.Windows {
