@@ -116,6 +116,9 @@ func evaluateModel(ctx context.Context, opener open.Opener, c *open.Checkpoint, 
 	if err := o.addScore(ctx, opener, f, &options, warn); err != nil {
 		return nil, err
 	}
+	if err := o.checkTermDays(f, &options); err != nil {
+		return nil, err
+	}
 	report, err := evaluation.Run(ctx, options)
 	if err != nil || report.Targets != evaluation.Window {
 		return report, err
@@ -126,33 +129,54 @@ func evaluateModel(ctx context.Context, opener open.Opener, c *open.Checkpoint, 
 }
 
 // checkTrainedDays objects if a model has trained up to the time of a target. It has never seen the
-// held-out users, but it knows what the others chose on those days. The other protocols evaluate on
-// the days of the training by design, and another import may be of another log.
+// held-out users, but it knows what the others chose on those days.
 func (o *EvaluateOptions) checkTrainedDays(f *fitted, sample *dataset.Dataset) error {
-	m := sample.Meta()
-	if f.otherImport || f.trainedUntilMS <= m.CutMS || m.HasLeaveOneOut() || cmp.Or(o.Protocol, evaluation.Window) != evaluation.Window {
-		return nil
-	}
-	var seen, all int
-	for u := range m.HeldoutUsers {
-		s := sample.Actions(u)
-		from, end := m.EvalRange(&s)
-		for i := from; i < end && from >= dataset.MinHistory; i++ {
-			if m.Positive[s.Action[i]] {
-				if all++; s.TimeMS[i] <= f.trainedUntilMS {
-					seen++
-				}
-			}
-		}
-	}
+	seen, all := o.countSeenTargets(f, sample, f.trainedUntilMS)
 	if seen == 0 {
 		return nil
 	}
 	until := dataset.FormatTime(f.trainedUntilMS)
 	return o.Waivers.Check(objection.TrainedDays.Object(
 		fmt.Sprintf("the model has trained on actions up to %s, which covers the time of %d of the %d targets after the cut %s, so its figures would be too high",
-			until, seen, all, dataset.FormatTime(m.CutMS)),
+			until, seen, all, dataset.FormatTime(sample.Meta().CutMS)),
 		fmt.Sprintf("evaluate it on later days, from a data add with --cut at %s or later, or train it on this data set", until)))
+}
+
+// checkTermDays is checkTrainedDays for stored terms, if the model ranks with them.
+func (o *EvaluateOptions) checkTermDays(f *fitted, options *evaluation.Options) error {
+	if o.TowersOnly || options.Learned != nil {
+		return nil
+	}
+	seen, all := o.countSeenTargets(f, options.Data, options.TermsUntilMS)
+	if seen == 0 {
+		return nil
+	}
+	return o.Waivers.Check(objection.TrainedDays.Object(
+		fmt.Sprintf("the stored terms were chosen on actions up to %s, which covers the time of %d of the %d targets, so the figures would be too high",
+			dataset.FormatTime(options.TermsUntilMS), seen, all),
+		"evaluate on later days, or pass --terms-before-cut or --score learned"))
+}
+
+// countSeenTargets returns how many targets lie between the cut and a time. It counts none for the
+// other protocols, which evaluate on the days of the training by design, or for another import,
+// which may be of another log.
+func (o *EvaluateOptions) countSeenTargets(f *fitted, sample *dataset.Dataset, untilMS int64) (seen, all int) {
+	m := sample.Meta()
+	if f.otherImport || untilMS == 0 || untilMS <= m.CutMS || m.HasLeaveOneOut() || cmp.Or(o.Protocol, evaluation.Window) != evaluation.Window {
+		return 0, 0
+	}
+	for u := range m.HeldoutUsers {
+		s := sample.Actions(u)
+		from, end := m.EvalRange(&s)
+		for i := from; i < end && from >= dataset.MinHistory; i++ {
+			if m.Positive[s.Action[i]] {
+				if all++; s.TimeMS[i] <= untilMS {
+					seen++
+				}
+			}
+		}
+	}
+	return seen, all
 }
 
 // addScore gives an evaluation the stored terms and the learned score, as far as the flags want.

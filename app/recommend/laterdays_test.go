@@ -3,6 +3,7 @@
 package recommend
 
 import (
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -147,6 +148,39 @@ func TestEvaluationOnTrainedDays(t *testing.T) {
 		_, err := Evaluate(t.Context(), opener, loadModel(t, c.run), o, io.Discard)
 		if (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
 			t.Errorf("%s: %v; want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestEvaluationOnTheDaysOfStoredTerms(t *testing.T) {
+	slowtest.Mark(t)
+	data, run := importPages(t), t.TempDir()
+	writeUntrained(t, data, run)
+	c := loadModel(t, run)
+	opened, closeData, err := opener.OpenData(t.Context(), data)
+	noError(t, err)
+	m := opened.Meta()
+	noError(t, closeData())
+	terms := filepath.Join(run, termsName(c))
+	noError(t, os.MkdirAll(filepath.Dir(terms), 0o755))
+	for name, x := range map[string]struct {
+		untilMS int64
+		o       EvaluateOptions
+		objects bool
+	}{
+		"the same days":     {m.LastMS, EvaluateOptions{}, true},
+		"later days":        {m.CutMS, EvaluateOptions{}, false},
+		"other terms":       {m.LastMS, EvaluateOptions{TermsBeforeCut: true}, false},
+		"the learned score": {m.LastMS, EvaluateOptions{Score: LearnedScore}, false},
+		"the towers":        {m.LastMS, EvaluateOptions{TowersOnly: true}, false},
+		"a waiver":          {m.LastMS, EvaluateOptions{Waivers: objection.OfFlags([]string{"trained-days"})}, false},
+	} {
+		text := fmt.Sprintf(`{"terms": {"next": 1, "trend": 1}, "days": [{"until_ms": %d}], "version": 2}`, x.untilMS)
+		noError(t, os.WriteFile(terms, []byte(text), 0o644))
+		x.o.Data, x.o.SkipBaselines = data, true
+		_, err := Evaluate(t.Context(), opener, c, x.o, io.Discard)
+		if (err != nil) != x.objects || err != nil && !strings.HasPrefix(err.Error(), "objection trained-days: the stored terms") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

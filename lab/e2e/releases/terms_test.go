@@ -14,7 +14,7 @@ func TestRecordedTermsOnNews(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	s := newSite(t, buildToday(t), unpack(t, "cabb23f5-terms"), pythontest.NumPy(t))
-	const evaluate = "evaluate run --data data --no-baselines"
+	const evaluate = "evaluate run --data data --no-baselines --waive trained-days"
 	readRecall := func(report string) string {
 		_, row, _ := strings.Cut(report, "\nmodel ")
 		return strings.Fields(row)[0]
