@@ -56,9 +56,6 @@ func (k *keeper) keepHookFiles(ctx context.Context) error {
 	call.hideNames(p.options.redactor)
 	call.isShared = true
 	call.keepFiles(ctx, p.options.UseStore, p.findRunNumber())
-	if call.hasTrimmed {
-		call.dropFiles(errOutputLimit, "the oldest ones")
-	}
 	if call.storeErr == nil {
 		k.keptFiles = offered
 	} else {

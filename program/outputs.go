@@ -34,9 +34,9 @@ type outputCall struct {
 	notes  []string
 	unread []string // why whole folders are not kept
 
-	isShared   bool  // other workers may be storing outputs too
-	storeErr   error // of keepFiles
-	hasTrimmed bool  // keepFiles has removed older outputs
+	isShared     bool  // other workers may be storing outputs too
+	storeErr     error // of keepFiles
+	hasLostOlder bool  // keepFiles has removed older outputs of the same run
 
 	mu      sync.Mutex         // of dropped
 	dropped map[error][]string // names by reason
@@ -204,6 +204,7 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser, run int)
 		if err = uploads.Wait(); err == nil {
 			removed, err = outputs.Trim(ctx, store, func(name string) bool { _, found := done.Load(name); return found })
 		}
+		c.hasLostOlder = c.hasLostOlder || slices.ContainsFunc(removed, update.IsOfRun)
 		sizes := map[string]int64{}
 		for _, name := range replaced {
 			if reason, found := done.Load(name); found && reason == nil {
@@ -212,7 +213,7 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser, run int)
 		}
 		return cmp.Or(err, update.Finish(ctx, sizes, removed))
 	})
-	c.storeErr, c.hasTrimmed = err, len(removed) > 0
+	c.storeErr = err
 	kept, size := 0, int64(0)
 	for _, name := range chosen {
 		switch reason, found := done.Load(name); {
@@ -255,9 +256,13 @@ func (c *outputCall) listNotes() []string {
 	return slices.Concat(c.notes, c.explainDropped(func(error) bool { return true }))
 }
 
-// listObjections returns an objection if the content of a file is lost. A link or a pipe has none.
+// listObjections returns an objection if the content of a file is lost. A link or a pipe has none,
+// and the outputs of an earlier run in the store are there to be replaced.
 func (c *outputCall) listObjections() []objection.Objection {
 	reasons := c.explainDropped(func(reason error) bool { return reason != errNotRegular && reason != errFailed })
+	if c.hasLostOlder {
+		reasons = append(reasons, "the run's oldest outputs have been removed: "+errOutputLimit.Error())
+	}
 	if len(reasons) == 0 {
 		return nil
 	}

@@ -231,3 +231,19 @@ func TestLostOutputsFailTheLastEvaluation(t *testing.T) {
 		}
 	}
 }
+
+// TestRemovedOutputsFailTheLastEvaluation: unless an earlier run has written them.
+func TestRemovedOutputsFailTheLastEvaluation(t *testing.T) {
+	for lastRun, fails := range map[int]bool{1: true, 2: false} {
+		o := optionsForOutputs(t, "def evaluate(params, config, outputs, step):\n    for i in range(600): (outputs / f'{step}-{i}').touch()\n    return {}")
+		run := 1
+		o.Objects, o.RunNumber = func() bool { return true }, func() int { return run }
+		w := openWriting(t, o)
+		last := int(w.program.steps)
+		w.evaluateAt(last - 1)
+		run = lastRun
+		if text := w.evaluateAt(last); strings.Contains(text, "objection lost-outputs") != fails || !strings.Contains(text, "the oldest outputs are removed") {
+			t.Errorf("run %d: %s", lastRun, text)
+		}
+	}
+}

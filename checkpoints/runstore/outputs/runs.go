@@ -91,6 +91,12 @@ func BeginUpdate[I ~object.Info](ctx context.Context, store object.Lister[I], ru
 	return u, u.save(ctx)
 }
 
+// IsOfRun reports whether the store records that the update's own run has written an output. Call
+// it before Finish.
+func (u *Update) IsOfRun(name string) bool {
+	return u.run != unknownRun && u.marks.Files[name].Run == u.run
+}
+
 // Finish records the sizes of the stored outputs, and forgets those that Trim has removed.
 func (u *Update) Finish(ctx context.Context, sizes map[string]int64, removed []string) error {
 	if u.run == unknownRun {
