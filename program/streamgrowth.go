@@ -2,7 +2,9 @@ package program
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
@@ -16,7 +18,8 @@ type renamedPart struct {
 }
 
 // forgetGrown makes the renamed parts count as new whose values now select more rows. Equal first
-// examples do not rule that out, so it reads each finished one with both values.
+// examples do not rule that out, so it reads each finished one with both values. Nothing says which
+// rows are the new ones, so it objects to training such a part.
 func (s *streamOpening) forgetGrown(ctx context.Context, known []parts.Part) error {
 	var same, grown, unknown []string
 	for _, x := range s.renamed {
@@ -47,8 +50,9 @@ func (s *streamOpening) forgetGrown(ctx context.Context, known []parts.Part) err
 			parts.Count(same), wantSteadyParts)
 	}
 	if len(grown) > 0 {
-		s.note("the fork trains rows again: it takes %s as new, since the present values select more rows than the earlier ones; %s",
-			parts.Count(grown), wantSteadyParts)
+		reason := fmt.Sprintf("the fork trains rows again: it takes %s as new, since the present values select more rows than the earlier ones",
+			parts.Count(grown))
+		s.objections = append(s.objections, objection.RepeatedRows.Object(reason, wantSteadyParts))
 	}
 	if len(unknown) > 0 {
 		s.note("the fork cannot count the rows of %s with the earlier and the present values, so any rows that the latter add are "+

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -23,6 +24,7 @@ def gradient(params, batch): return 1.0, {"w": batch.sum(keepdims=True)}
 `
 
 // TestForkTrainsGrownParts: the rows decide whether a changed part is new, and not its form.
+// Only a part that has grown needs a waiver.
 func TestForkTrainsGrownParts(t *testing.T) {
 	slowtest.Mark(t)
 	s := newStudio(t, pythontest.NumPy(t))
@@ -43,6 +45,7 @@ func TestForkTrainsGrownParts(t *testing.T) {
 		open := func(day int, origin *Origin) *Program {
 			o := s.stepOptions(fmt.Sprintf(growingParts, day, c.parts, c.rows), true)
 			o.What.Program.Stream, o.What.Program.ShuffleBlock, o.What.Epochs, o.Origin = true, 5, 1, origin
+			o.Advise = origin != nil
 			p, err := s.open(t, o)
 			noError(t, err)
 			return p
@@ -53,9 +56,15 @@ func TestForkTrainsGrownParts(t *testing.T) {
 		w := first.options.What
 		noError(t, first.stream.record.Create(t.Context(), store, w.Digest()))
 		ends := slices.Repeat([]checkpoints.Position{checkpoints.EndPosition(1)}, w.Shards)
-		fork := open(2, &Origin{What: w, Positions: ends, Store: store, Fork: true}).stream
-		if notes := strings.Join(fork.notes, "\n"); fmt.Sprint(fork.places) != c.trained || !strings.Contains(notes, c.note) {
-			t.Errorf("%s with %s: the fork trains %v, want %s and %q\n%s", c.parts, c.rows, fork.places, c.trained, c.note, notes)
+		fork := open(2, &Origin{What: w, Positions: ends, Store: store, Fork: true})
+		found := objection.List(fork.CheckObjections())
+		if isRaised := slices.ContainsFunc(found, func(o objection.Objection) bool { return o.Name == "repeated-rows" }); isRaised != (c.note == grown) {
+			t.Errorf("%s with %s: objections %v", c.parts, c.rows, found)
+		}
+		fork.options.What.Program.Waive = "repeated-rows"
+		noError(t, fork.CheckObjections())
+		if notes := strings.Join(fork.Notes, "\n"); fmt.Sprint(fork.stream.places) != c.trained || !strings.Contains(notes, c.note) {
+			t.Errorf("%s with %s: the fork trains %v, want %s and %q\n%s", c.parts, c.rows, fork.stream.places, c.trained, c.note, notes)
 		}
 		store.Close()
 	}

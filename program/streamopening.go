@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
@@ -37,6 +38,8 @@ type openedStream struct {
 	places  []int         // of the record's parts in the listing
 	changed map[int]int64 // by part: its size, if it is not that of the record
 	notes   []string
+	// objections count only where the job is opened, like those of the preflight.
+	objections []objection.Objection
 	// isPlain says that the record follows from the listing, so that a worker can make it again.
 	isPlain bool
 	isNew   bool // the store lacks the record

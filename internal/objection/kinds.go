@@ -24,6 +24,8 @@ const (
 	UnconfirmedSteps Kind = "unconfirmed-steps"
 	// ForkEpochs: a fork would miscount its epochs, or lose its place in ordered data.
 	ForkEpochs Kind = "fork-epochs"
+	// RepeatedRows: the fork of a stream would train rows that its ancestors have trained.
+	RepeatedRows Kind = "repeated-rows"
 	// OtherHost: a machine computes other results than the one that has trained the state.
 	OtherHost Kind = "other-host"
 	// OtherImport: a data set may number its items differently than the one that a program knows.
@@ -91,7 +93,7 @@ const (
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
 // that waives it would get another digest.
 var kinds = []Kind{
-	File, Variable, Disagreement, UnconfirmedSteps, ForkEpochs, OtherHost, OtherImport, PartialModel, ExposedBackup,
+	File, Variable, Disagreement, UnconfirmedSteps, ForkEpochs, RepeatedRows, OtherHost, OtherImport, PartialModel, ExposedBackup,
 
 	UnequalShares, FailedRequests, LostRows,
 
