@@ -59,6 +59,7 @@ const (
 	HookStructure  Kind = "hook-structure"
 	HookCheckpoint Kind = "hook-checkpoint"
 	SummedTotal    Kind = "summed-total"
+	UnmergedMetric Kind = "metric:NAME"
 	LostOutputs    Kind = "lost-outputs"
 )
 
@@ -99,7 +100,7 @@ var kinds = []Kind{
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,
-	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, LostOutputs,
+	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, UnmergedMetric, LostOutputs,
 
 	LateImpressions, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
 }

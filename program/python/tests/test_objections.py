@@ -141,6 +141,30 @@ def test_what_the_strategy_reduces_is_measured(factor: str, expected: list[str])
     assert list_names(BASE + write_step("pass", reduced), **TWO) == expected
 
 
+@pytest.mark.parametrize(
+    ("metric", "logged", "expected"),
+    [
+        ("PearsonCorrCoef", "self.r, on_epoch=True", {"metric:model.r"}),
+        ("PearsonCorrCoef", "self.r", set()),
+        ("PearsonCorrCoef", "value, on_epoch=True", set()),
+        ("MeanSquaredError", "self.r, on_epoch=True", set()),
+    ],
+)
+def test_a_metric_whose_value_for_the_epoch_would_be_wrong(
+    metric: str, logged: str, expected: set[str]
+) -> None:
+    methods = f"""
+    def __init__(self):
+        super().__init__()
+        self.r = torchmetrics.{metric}()
+    def training_step(self, batch, index):
+        value = self.r(self.net(batch[0])[:, 0], batch[0][:, 0])
+        self.log("r", {logged})
+        return super().training_step(batch, index)
+"""
+    assert set(list_late_names(Run(BASE + methods, **ONE))) == expected
+
+
 def test_checkpoints_that_only_hooks_would_write() -> None:
     hook = "    def on_train_epoch_end(self, *given): (given[0] if given else self.trainer).save_checkpoint('x')"
     assert set(list_late_names(Run(BASE + hook, **ONE))) == {"hook-checkpoint"}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
+from ...core.objections import add_objection
 from ..attributes.metrics import merge_metric
 from ..attributes.tracker import AttributeKey
 from ..attributes.writes import apply_write
@@ -72,9 +73,7 @@ class UpdateMerger:
                     apply_write(self.tracker, write)
             for name, states in report["metrics"].items():
                 if not merge_metric(metrics[name], states):
-                    self.state.add_note(
-                        f"trainer has the metric {name}, whose shards cannot be merged"
-                    )
+                    self.report_unmerged(name, report)
             for name in report.get("computed", ()):
                 self.state.add_note(
                     f"trainer computes {name} in a training step, and gets that of the shard"
@@ -83,6 +82,23 @@ class UpdateMerger:
                 write_rates(adapter.parts, {**report["rates"], "schedulers": []})
             if report.get("stop"):
                 adapter.wish_stop(True)
+
+    def report_unmerged(self, name: str, report: ShardReport) -> None:
+        """Objects only if Lightning will compute the metric. The value of each batch is right."""
+        reason = f"trainer has the metric {name}, whose shards cannot be merged"
+        calls = report.get("logs")
+        if isinstance(calls, list) and any(
+            f"model.{call.get('metric')}" == name and call["options"].get("on_epoch")
+            for call in calls
+        ):
+            add_objection(
+                f"metric:{name}",
+                "trainer",
+                f"{reason}, so the value that it logs for an epoch would lack all training batches",
+                "log it without on_epoch, or log the number that it returns for each batch",
+            )
+        else:
+            self.state.add_note(reason)
 
 
 def explain_stale(key: AttributeKey) -> str:
