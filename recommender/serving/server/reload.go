@@ -42,7 +42,10 @@ func (s *server) startEdition(ctx context.Context, e *Edition) (*pool, error) {
 		}
 	}
 	s.setClock(c)
-	c.removals = s.readRemovals(ctx, c)
+	var err error
+	if c.removals, err = s.readRemovals(ctx, c); err != nil {
+		return nil, err
+	}
 	if old := s.pool.Load(); old != nil {
 		c.keepRemovals(old.removals)
 	}
@@ -101,7 +104,7 @@ func (s *server) loadNextEdition(ctx context.Context) error {
 	clear(s.waiting)
 	err = old.close()
 	old.readers.Wait()
-	s.reportForgotten(old.catalogue, next.catalogue)
+	s.reportForgotten(next.catalogue)
 	e.Done(nil)
 	return err
 }

@@ -2,13 +2,14 @@ package server
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/bitset"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server/internal/recent"
 )
@@ -21,7 +22,7 @@ import (
 type removals struct {
 	retired  map[string]bool // by spelling.Canonical, since a new import numbers items differently
 	restored dataset.Restored
-	erased   dataset.Erased // nil if the file cannot be read
+	erased   dataset.Erased
 
 	// What only earlier data sets have removed. kept has the ids of keptRetired, and those that the
 	// catalogue lacks, with the number of their restorations before they were retired.
@@ -30,8 +31,8 @@ type removals struct {
 	keptErased  dataset.Erased
 }
 
-// readRemovals only warns about an unreadable file, because serving does not need it.
-func (s *server) readRemovals(ctx context.Context, c *catalogue) *removals {
+// readRemovals fails without the erased users, or the server would take their new actions.
+func (s *server) readRemovals(ctx context.Context, c *catalogue) (*removals, error) {
 	r := &removals{retired: map[string]bool{}}
 	for _, item := range c.data.RetiredItems() {
 		r.retired[spelling.Canonical(c.itemID(item))] = true
@@ -40,11 +41,13 @@ func (s *server) readRemovals(ctx context.Context, c *catalogue) *removals {
 		r.retired[spelling.Canonical(id)] = true
 	}
 	var err error
-	r.erased, err = c.data.ReadErased(ctx)
-	if err = errors.Join(err, c.data.ReadRecord(ctx, dataset.RestoredName, &r.restored)); err != nil {
-		s.Log.Warn("cannot read the data set's erasures and restorations, so warnings about forgotten ones may be inexact", "error", err)
+	if r.erased, err = c.data.ReadErased(ctx); err != nil {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("read the data set's erased users: %w", err))
 	}
-	return r
+	if err := c.data.ReadRecord(ctx, dataset.RestoredName, &r.restored); err != nil {
+		s.Log.Warn("cannot read the data set's restorations, so restored items may stay hidden until a restart", "error", err)
+	}
+	return r, nil
 }
 
 // keepRemovals takes over the removals that the data set lacks, except for items that it restores.
@@ -93,22 +96,15 @@ func (c *catalogue) isGone(id string) bool {
 }
 
 // reportForgotten warns about the retirements and erasures that the next data set lacks.
-func (s *server) reportForgotten(old, next *catalogue) {
+func (s *server) reportForgotten(next *catalogue) {
 	if items := slices.Collect(maps.Keys(next.removals.kept)); len(items) > 0 {
 		s.metrics.forgottenItems.Add(float64(len(items)))
 		s.Log.Warn("the new data set forgets retired items, which stay hidden only until a restart; repeat data add --retire-items on it",
 			"data", next.meta.Name, "items", len(items), "example", slices.Min(items))
 	}
-	if users := countForgottenUsers(old, next); users > 0 {
+	if users := len(next.removals.keptErased); users > 0 {
 		s.metrics.forgottenUsers.Add(float64(users))
 		s.Log.Warn("the new data set forgets erased users, who stay hidden only until a restart; repeat data add --erase-users on it",
 			"data", next.meta.Name, "users", users)
 	}
-}
-
-func countForgottenUsers(old, next *catalogue) int {
-	if old.removals.erased == nil || next.removals.erased == nil {
-		return max(0, old.meta.ErasedUsers()-next.meta.ErasedUsers())
-	}
-	return len(next.removals.keptErased)
 }

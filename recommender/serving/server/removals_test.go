@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -140,6 +141,15 @@ func TestSkipActions(t *testing.T) {
 	}
 	if w := send(s, "POST", "/v1/recommend", `{"actions": [], "skip_actions": ["typo"]}`, nil); w.Code != 400 || !strings.Contains(w.Body.String(), kind) {
 		t.Errorf("an unknown type: status %d, %s", w.Code, w.Body)
+	}
+}
+
+func TestDataWithoutItsErasedUsersIsRefused(t *testing.T) {
+	erased := addToFolder(t, writeSynthetic(t, 60), importer.AddOptions{EraseUsers: writeText(t, "user000002")})
+	s := serveData(t, openFolder(t, erased), func(*Options) {})
+	noError(t, os.Remove(filepath.Join(erased, dataset.GrowthDir, "erased.bin")))
+	if _, err := newServer(t.Context(), s.Options); err == nil || !strings.Contains(err.Error(), "erased users") {
+		t.Errorf("%v; expected an error about the erased users", err)
 	}
 }
 
