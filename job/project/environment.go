@@ -16,14 +16,18 @@ import (
 
 // addEnvironment adds the files that uv reads. Local wheels and the data of local packages get a
 // note if they do not fit, since a program may not need them.
+//
+// uv's own settings are where users keep the login of an index, so an ignored one needs their
+// consent. Lock files are often ignored too, but uv writes no login into them.
 func (s *selection) addEnvironment(l *pyenv.Layout) error {
 	s.notes = append(s.notes, l.Notes...)
 	for _, name := range l.Files {
 		if s.found[name] == nil && !slices.Contains(l.Named, name) {
-			if s.kinds[name] = found; s.ignored.has(name) {
-				s.notes = append(s.notes, fmt.Sprintf("%q travels although git ignores it, because uv reads it; "+
-					"if it has a password, want that in how.secrets", name))
+			if pyenv.IsSettingsFile(name) && s.ignored.has(name) {
+				return fmt.Errorf("uv reads %s, but git ignores it, and all who can read the job would get it; "+
+					"want it in what.program.include, and any password of an index in how.secrets instead", name)
 			}
+			s.kinds[name] = found
 		}
 		if err := s.addFile(name); err != nil {
 			return err

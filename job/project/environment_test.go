@@ -45,8 +45,12 @@ func TestWhatStaysIsNamed(t *testing.T) {
 	program := writeFolder(t, ".gitignore=*.so\nplugins/\nuv.toml", "net/a.py", "net/fast.cpython-312.so", "plugins/b/c.py", "small.yaml",
 		"env/pyvenv.cfg", "r.txt", "uv.toml")
 	program.Environment = "r.txt"
+	if _, err := Collect(program); err == nil || !strings.Contains(err.Error(), "uv reads uv.toml, but git ignores it") {
+		t.Errorf("%v, want a refusal of the ignored settings", err)
+	}
+	program.Include = "uv.toml"
 	p := wantFiles(t, program, "net/a.py r.txt train.py uv.toml")
-	wantNotes(t, p, `"uv.toml" travels although git ignores it`)
+	wantNotes(t, p)
 	if got, want := fmt.Sprint(p.Left), "[{net/fast.cpython-312.so true} {plugins/ true} {small.yaml false}]"; got != want {
 		t.Errorf("%s stay, want %s", got, want)
 	}

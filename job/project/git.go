@@ -27,14 +27,11 @@ func (l *ignoreList) has(name string) bool {
 // readRepository adds what git ignores below a folder of the project. git does not look into a
 // submodule or a nested clone, so each needs its own call.
 func (l *ignoreList) readRepository(folder string) error {
+	if _, err := exec.LookPath("git"); err != nil {
+		return l.readWithoutGit(folder)
+	}
 	dir := filepath.Join(l.dir, folder)
 	top := findClone(dir)
-	if _, err := exec.LookPath("git"); err != nil {
-		if _, err := os.Stat(filepath.Join(dir, ".gitignore")); (err == nil || top != "") && folder == "." {
-			l.notes = append(l.notes, "this machine has no git, so Python files that .gitignore names travel too")
-		}
-		return nil
-	}
 	var options []string
 	if !seesFolder(dir) {
 		s, err := openStandIn()
@@ -79,6 +76,10 @@ func findClone(dir string) string {
 // seesFolder tells whether git finds a repository that does not ignore dir itself.
 func seesFolder(dir string, options ...string) bool {
 	_, err := runGit(dir, append(options, "check-ignore", "-q", ".")...)
+	if err == nil { // git says that the rule * ignores even the top of its clone
+		prefix, err := runGit(dir, append(options, "rev-parse", "--show-prefix")...)
+		return err == nil && prefix == "\n"
+	}
 	return hasExitCode(err, 1)
 }
 

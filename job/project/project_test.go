@@ -250,7 +250,7 @@ func TestIgnoredInAnyClone(t *testing.T) {
 			t.Setenv(name, value)
 			wantFiles(t, program, "net.py train.py")
 			t.Setenv("PATH", "")
-			wantNotes(t, wantFiles(t, program, "keys.py net.py runs/1/code.py train.py"), "this machine has no git")
+			wantNotes(t, wantFiles(t, program, "net.py train.py"))
 		})
 	}
 }

@@ -269,3 +269,6 @@ func MayDefine(name string) bool {
 	return strings.HasSuffix(name, "/") || path.Base(name) == "setup.py" ||
 		slices.Contains([]string{".txt", ".in", ".whl", ".gz", ".zip", ".cfg", ".toml", ".lock", versionFile}, path.Ext(name))
 }
+
+// IsSettingsFile tells whether a name in a project is that of uv's own settings.
+func IsSettingsFile(name string) bool { return name == settingsFile }
