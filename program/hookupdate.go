@@ -14,8 +14,7 @@ import (
 )
 
 // The update of a trainer runs its hooks. They may validate for hours, and log figures of their
-// machine: see docs/decisions/0110-an-update-that-validates-can-be-undone.md. The caller of each
-// method in this file holds mu.
+// machine: see program/DESIGN.md. The caller of each method in this file holds mu.
 
 // makeUpdate applies the gradient. If the update validates, a stop or a failure leaves the state
 // as it was.

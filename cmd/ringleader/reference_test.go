@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -129,43 +128,4 @@ func TestReferenceOfCommands(t *testing.T) {
 		}
 	}
 	checkGenerated(t, "../../docs/reference/commands.md", page.String())
-}
-
-// apiOperation has the fields of an operation of OpenAPI that the reference shows.
-type apiOperation struct {
-	Summary, Description string
-	Parameters           []struct{ Name, In string }
-}
-
-func (o apiOperation) formatQuery() string {
-	var names []string
-	for _, p := range o.Parameters {
-		if p.In == "query" {
-			names = append(names, "`"+p.Name+"`")
-		}
-	}
-	return strings.Join(names, ", ")
-}
-
-func TestReferenceOfHTTP(t *testing.T) {
-	text, err := os.ReadFile("../../app/gateway/openapi.json")
-	noError(t, err)
-	var api struct {
-		Paths map[string]map[string]apiOperation
-	}
-	noError(t, json.Unmarshal(text, &api))
-	const file = "../../docs/reference/http.md"
-	present, err := os.ReadFile(file)
-	noError(t, err)
-	introduction, _, _ := strings.Cut(string(present), "## Paths\n")
-	var page strings.Builder
-	fmt.Fprintf(&page, "%s## Paths\n\n<!-- The rest of this page is generated from app/gateway/openapi.json by: %s -->\n", introduction, updateCommand)
-	page.WriteString("\n| request | purpose | query parameters |\n|---|---|---|\n")
-	for _, path := range slices.Sorted(maps.Keys(api.Paths)) {
-		for _, method := range slices.Sorted(maps.Keys(api.Paths[path])) {
-			o := api.Paths[path][method]
-			fmt.Fprintf(&page, "| `%s %s` | %s | %s |\n", strings.ToUpper(method), path, toMarkdown(o.Summary+"."), o.formatQuery())
-		}
-	}
-	checkGenerated(t, file, page.String())
 }

@@ -80,7 +80,7 @@ func TestRunbookForSchedules(t *testing.T) {
 	slowtest.Mark(t)
 	manualPage{
 		path: "docs/guides/trainer/schedules.md", without: "Train from a CI pipeline", python: pythontest.NumPy,
-		before: haveCluster + `cp examples/../scripts/deploy/night/* .
+		before: haveCluster + `cp examples/../scripts/deploy/night/* examples/schedulers/week.sh .
 mail() { cat; echo "mailed: $2"; }
 export -f mail
 `,

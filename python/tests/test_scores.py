@@ -5,6 +5,7 @@ import copy
 import json
 import random
 import re
+import runpy
 import shutil
 import subprocess
 import urllib.request
@@ -19,7 +20,7 @@ from pyarrow import parquet
 from ringleader._command import find_binary
 from ringleader.scores import Action, LearnedScore
 
-DOCS = Path(__file__).parents[2] / "docs"
+EXAMPLES = Path(__file__).parents[2] / "examples"
 DAY, START = 86_400_000, 1_704_067_200_000
 CUT = START + 50 * DAY
 POSITIVES = "buy", "gift"
@@ -127,16 +128,12 @@ def test_evaluate_measures_the_lists_of_serve(shop: Shop) -> None:
             assert np.mean(recalls) == pytest.approx(figures["recall_at_10"], abs=1e-6)
 
 
-def test_the_recipe_for_the_terms_still_works(shop: Shop) -> None:
-    page = (DOCS / "reference/terms.md").read_text()
-    recipe, user = re.findall(r"```python\n(.*?)```", page, re.S)[0], next(iter(shop.users))
-    Path("vectors").symlink_to(shop.vectors)
-    names: dict[str, Any] = {
-        "history": [(i, (CUT - ms) / DAY) for i, ms, k in shop.read_history(user) if k in POSITIVES]
-    }
-    exec(recipe, names)
+def test_the_example_for_the_terms(shop: Shop) -> None:
+    score_items = runpy.run_path(str(EXAMPLES / "terms.py"))["score_items"]
+    user, vector = next(iter(shop.users.items()))
+    history = [(i, (CUT - ms) / DAY) for i, ms, k in shop.read_history(user) if k in POSITIVES]
     with shop.serve("--score terms") as ask:
-        compare(ask(user=user), names["score"])
+        compare(ask(user=user), score_items(Path(shop.vectors), np.asarray(vector), history))
 
 
 def test_stored_terms_win(shop: Shop, capfd: pytest.CaptureFixture[str]) -> None:

@@ -1,4 +1,4 @@
-"""Measures what exact24 costs in quality, and writes a table of docs/internals/quality.md.
+"""Measures what exact24 costs in quality, and writes a table of allreduce/DESIGN.md.
 
     python narrow_sums.py --movietweetings FOLDER --online-retail FOLDER --kuairand FOLDER
 
@@ -89,7 +89,7 @@ def main() -> None:
     for log in ("movietweetings", "online-retail", "kuairand"):
         parser.add_argument(f"--{log}", type=Path, required=True, metavar="FOLDER")
     parser.add_argument("--shards", type=int, nargs="+", default=[8, 32], choices=(4, 8, 16, 32))
-    parser.add_argument("--out", default=ROOT / "docs/internals/quality.md")
+    parser.add_argument("--out", default=ROOT / "allreduce/DESIGN.md")
     options = parser.parse_args()
     binary = options.ringleader.resolve()
     logs = {"MovieTweetings": options.movietweetings, "Online Retail": options.online_retail}

@@ -17,9 +17,10 @@ ip link set lo up
 install -m 755 bin/ringleader /usr/local/bin/
 id ada >/dev/null 2>&1 || useradd --create-home ada
 cp -R scripts/deploy/night /srv/nightly
+cp examples/schedulers/night.{service,timer} /srv/nightly
 echo "  python: $PYTHON" >>/srv/nightly/job.yaml
 cd /srv/nightly
-for file in night.{sh,crontab,service,timer}; do
+for file in night.{sh,crontab}; do
   sed -n "/^# $file\$/,/^\`\`\`/p" "$page" | sed '$d' >"$file"
 done
 systemd-analyze verify ./night.service ./night.timer

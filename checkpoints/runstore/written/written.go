@@ -3,7 +3,7 @@
 //
 // Each worker of a job has lists of its own in the folder Dir, and stores an entry there before it
 // writes the file. So no crash leaves a file of the job that no list has. See
-// docs/decisions/0070-a-job-lists-its-files.md.
+// checkpoints/DESIGN.md for the reasons.
 package written
 
 import (

@@ -1,5 +1,5 @@
 // Package parts keeps the list of a stream's parts: those of a job, and those that its ancestors
-// have trained. It needs no Python. docs/decisions/0075-a-job-owns-its-parts.md has the reasons.
+// have trained. It needs no Python. program/DESIGN.md has the reasons.
 package parts
 
 import (
