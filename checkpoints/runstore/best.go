@@ -22,6 +22,9 @@ type Ranked struct {
 	Metric string // its name
 }
 
+// ErrNoScores says that a run has no evaluation that counts, with or without a checkpoint.
+var ErrNoScores = errors.New("the curves have the metric of none; want the directory of a step")
+
 // ListBest returns the run's checkpoints that have a score, the best first. The notes say what may
 // be better. The job must name its metric.
 func (n *Named) ListBest(ctx context.Context) (ranked []Ranked, notes []string, _ error) {
@@ -59,8 +62,10 @@ func (n *Named) ListBest(ctx context.Context) (ranked []Ranked, notes []string, 
 	for _, i := range (retention.Policy{}).Rank(scored) {
 		ranked = append(ranked, Ranked{Found: found[i], Value: scores.Metric.Orient(*scored[i].Score), Metric: scores.Metric.Name})
 	}
-	if len(ranked) == 0 {
-		return nil, nil, refuse(errors.New("the curves have the metric of none; want the directory of a step"))
+	if len(scores.Scores) == 0 {
+		return nil, nil, refuse(ErrNoScores)
+	} else if len(ranked) == 0 {
+		return nil, nil, refuse(errors.New("none of the evaluated steps has one; want the directory of a step"))
 	}
 	first := ranked[0]
 	if len(unknown) > 0 {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -66,6 +68,11 @@ func (r *runFlags) addSteps(cmd *cobra.Command, run *open.Run, result *program.R
 		return nil
 	}
 	ranked, notes, err := run.ListBest(cmd.Context())
+	// The evaluation at how.stop_at gives no score. The last checkpoint records the best of any
+	// earlier validations, so a lack of scores does not mean that they were lost.
+	if errors.Is(err, runstore.ErrNoScores) && r.local.Job.How.StopAt == int64(result.Last) {
+		notes, err = []string{"how.stop_at has ended the job before its first validation, so the job has no best checkpoint"}, nil
+	}
 	if printNotes(cmd.ErrOrStderr(), notes); err != nil {
 		return err
 	}

@@ -299,6 +299,25 @@ func TestScriptWithAnEarlyEnd(t *testing.T) {
 	r.checkResult(t, "9 checkpoint-6 True "+levelAfter(6)+" cpu\n")
 }
 
+// TestScriptEndsBeforeItsFirstValidation: the script gets no best checkpoint, as from its library
+// with that many steps. The rest of the run then finds the same one as an undisturbed run.
+func TestScriptEndsBeforeItsFirstValidation(t *testing.T) {
+	needAllScripts(t)
+	for _, library := range []string{"lightning", "transformers"} {
+		t.Run(library, func(t *testing.T) {
+			r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
+			script := []string{"testdata/monitoring_script.py", library, r.out}
+			_, said, err := runProgram(t, slices.Concat(r.flags, []string{"--set", "how.stop_at=2"}, script)...)
+			if note := "before its first validation"; err != nil || !strings.Contains(said, note) {
+				t.Fatalf("%v, want the note %q:\n%s", err, note, said)
+			}
+			r.checkResult(t, levelAfter(2)+" None")
+			mustRun(t, slices.Concat(r.flags, script)...)
+			r.checkResult(t, levelAfter(6)+" 6")
+		})
+	}
+}
+
 // TestScriptWithGatheringDiffers: --compare starts real processes, and so sees what they share.
 func TestScriptWithGatheringDiffers(t *testing.T) {
 	needAllScripts(t)
