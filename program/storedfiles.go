@@ -121,8 +121,8 @@ func (o *Options) describeBuild() job.Program {
 }
 
 // CaptureFiles sets Description.Copy for a program that was opened with Options.ListsUsage, and
-// adds warnings to its notes. selected is its project, or nil.
-func (p *Program) CaptureFiles(selected *project.Project, began time.Time) {
+// adds warnings to its notes. selected is its project, or nil. See project.Loading for the times.
+func (p *Program) CaptureFiles(selected *project.Project, began, scriptBegan time.Time) {
 	o, w := &p.options, &p.options.What.Program
 	if p.Copy = o.Copy; o.served != nil && o.served.MovedTo != "" || !filepath.IsAbs(w.File) {
 		return // the program's paths are not those of a copy
@@ -137,8 +137,8 @@ func (p *Program) CaptureFiles(selected *project.Project, began time.Time) {
 	}
 	var warnings []string
 	p.Copy, warnings = project.Capture(project.Loading{
-		Usage: p.usage, Program: *w, Selected: selected, Base: o.Copy, KeepsBase: o.KeepsCopy, Began: began, Environment: inherited,
-		HasSecret: func(text string) bool { return o.redactor.Hide(text) != text },
+		Usage: p.usage, Program: *w, Selected: selected, Base: o.Copy, KeepsBase: o.KeepsCopy, Began: began, ScriptBegan: scriptBegan,
+		Environment: inherited, HasSecret: func(text string) bool { return o.redactor.Hide(text) != text },
 	})
 	p.AddWarnings(warnings...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -22,6 +23,8 @@ type JobOptions struct {
 	Copy *project.Copy
 	// StoresFiles captures the program's files, as Description.Copy.
 	StoresFiles bool
+	// ScriptBegan is when the command started the program as a script; zero: it has not.
+	ScriptBegan time.Time
 	// TrainsHere: the job's workers run on this machine.
 	TrainsHere bool
 	// Lender prepares interpreters for the workers of a local run meanwhile. It may be nil.

@@ -127,7 +127,7 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 		w.Program.Corrections = p.Corrections()
 	}
 	if options.ListsUsage {
-		p.CaptureFiles(selected, began)
+		p.CaptureFiles(selected, began, j.ScriptBegan)
 	}
 	return programModel{p.ModelTensors(), p.Description}, nil
 }

@@ -77,7 +77,9 @@ func (o *Options) OpenJob(ctx context.Context, opener open.Opener, show *progres
 	if err := o.dropClusterFields(); err != nil {
 		return err
 	}
-	starter := open.Starter{Opener: opener, JobOptions: open.JobOptions{StoresFiles: !o.NoStoreFiles, Lender: o.Lender, TrainsHere: true}}
+	starter := open.Starter{Opener: opener, JobOptions: open.JobOptions{
+		StoresFiles: !o.NoStoreFiles, ScriptBegan: o.ScriptBegan, Lender: o.Lender, TrainsHere: true,
+	}}
 	if starter.StoresFiles {
 		starter.Copy = o.Copy
 	}

@@ -55,7 +55,8 @@ type Loading struct {
 	Base        *Copy    // from which it was loaded; nil: from the disk alone
 	KeepsBase   bool     // the files of Base stay, even if they are among Written
 	Began       time.Time
-	Environment []string // the names of the variables that it has inherited
+	ScriptBegan time.Time // when the command started the program as a script; zero: it has not
+	Environment []string  // the names of the variables that it has inherited
 	// HasSecret reports whether a text contains the value of one of the job's secrets.
 	HasSecret func(text string) bool
 }
@@ -104,6 +105,7 @@ func Capture(l Loading) (*Copy, []string) {
 		}
 	}
 	c.addBuilt()
+	c.addPrepared()
 	return c.finishCapture()
 }
 

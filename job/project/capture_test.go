@@ -124,6 +124,52 @@ func TestEditsInAMovedProject(t *testing.T) {
 	}
 }
 
+// A file may move unnoticed only as a part of a cache that the program has made.
+func TestRebuiltCacheIsNoEdit(t *testing.T) {
+	const rename = "mv old new"
+	for _, c := range []struct {
+		name, change, read string
+		made               string // which of the two loadings come with a new cache, and how
+		isEdited           bool
+	}{
+		{"both scripts build it", rename, "new/info", "first second", false},
+		{"the first script found it", rename, "new/info", "second", false},
+		{"the second script finds it", rename, "new/info", "first", false},
+		{"the second loading builds it", rename, "", "built", false},
+		{"the user renames the folder", rename, "new/info", "", true},
+		{"other content", rename + "; echo 2 > new/info", "new/info", "first second", true},
+		{"other content in the same place", "echo 2 > old/info", "old/info", "first second", true},
+		{"other name", rename + "; mv new/info new/about", "new/about", "first second", true},
+		{"the old folder stays in use", "mkdir new; mv old/info new; echo 3 > old/more", "new/info old/more", "first second", true},
+		{"the new folder was in use", "mv old/info used", "used/info", "first second", true},
+	} {
+		l := describeLoading(t, "mkdir old used; echo 1 > old/info; echo 4 > used/other", "old/info", "used/other")
+		capture := func(loading string) *Copy {
+			if l.ScriptBegan = time.Now().Add(time.Hour); strings.Contains(c.made, loading) {
+				l.ScriptBegan = time.Unix(1, 0)
+			}
+			captured, _ := Capture(l)
+			return captured
+		}
+		before := capture("first")
+		run(t, l.Directory, "sh", "-ec", c.change)
+		l.Read = l.Read[1:]
+		for name := range strings.FieldsSeq(c.read) {
+			l.Read = append(l.Read, filepath.Join(l.Directory, name))
+		}
+		if c.made == "built" {
+			l.Built = []string{l.Directory + "/new/info"}
+		}
+		var want []string
+		if c.isEdited {
+			want = []string{"old/info"}
+		}
+		if edited := before.ListEdited(capture("second")); !slices.Equal(edited, want) {
+			t.Errorf("%s: the edits are %q; want %q", c.name, edited, want)
+		}
+	}
+}
+
 func TestIgnoredEditsAreNamed(t *testing.T) {
 	const files = "git init -q; mkdir days; echo 1 | tee days/1.csv a.json gone.json net.py; git add .; echo 1 > live.json"
 	l := describeLoading(t, files, "days/1.csv", "a.json", "gone.json", "live.json", "net.py")

@@ -4,6 +4,9 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // findOutputs moves the files that native code or a child process has written from Read to Written.
@@ -71,6 +74,20 @@ func (c *capture) addBuilt() {
 			if isMade {
 				c.Made[name] = isListed
 			}
+		}
+	}
+}
+
+// addPrepared sets Index.Prepared. It goes by the ctime, since `cp -p` and tar keep an old mtime.
+func (c *capture) addPrepared() {
+	l := c.loading
+	if l.ScriptBegan.IsZero() || l.Base != nil {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Compared)) {
+		var status unix.Stat_t
+		if unix.Stat(name, &status) == nil && time.Unix(status.Ctim.Unix()).After(l.ScriptBegan) {
+			c.Prepared = append(c.Prepared, name)
 		}
 	}
 }

@@ -61,6 +61,9 @@ type Index struct {
 	ReadsBack  bool               `json:"reads_back,omitempty"`  // and used or removed it
 	Relative   []string           `json:"relative,omitempty"`    // files named from Directory
 	Packages   map[string]Package `json:"packages,omitempty"`    // by name
+	// Prepared names the files in Compared that a script has made earlier in the same command. The
+	// script runs before the loading, which therefore finds its caches ready.
+	Prepared []string `json:"prepared,omitempty"`
 	// Listings has the stored files of listed folders, in the order of the disk.
 	Listings map[string][]string `json:"listings,omitempty"`
 	// Landmarks are unstored paths by whose existence programs find the top of their repository.

@@ -144,16 +144,17 @@ func (c *Copy) findCounterpart(name string, other *Index, hash func(string) stri
 }
 
 // ListEdited names the files that differ in a later copy. A file that only one of them has counts
-// if the program has read it there, unless a cache has taken the place of an unchanged file. A new
-// or removed module shows in the code that imports it.
+// if the program has read it there, unless a cache has taken the place of an unchanged file, or has
+// been built again elsewhere. A new or removed module shows in the code that imports it.
 func (c *Copy) ListEdited(later *Copy) []string {
+	isRebuilt := c.findRebuilt(later)
 	edited := slices.DeleteFunc(c.listRecorded(), func(name string) bool {
 		sum := c.findCounterpart(name, &later.Index, func(name string) string { return cmp.Or(later.hashRecorded(name), later.Built[name]) })
 		if sum == "" && (c.HasOutputs || c.Directory == "") {
 			sum = hashFile(name)
 		}
 		isRead := c.Roles[name] != roleExamined || later.Roles[name] == roleRead
-		return sum == c.hashRecorded(name) || sum == "" && path.Ext(name) == ".py" || !isRead
+		return sum == c.hashRecorded(name) || sum == "" && (path.Ext(name) == ".py" || isRebuilt[name]) || !isRead
 	})
 	if c.Directory == "" { // see CaptureTracked: c does not know which files the program reads
 		return c.shortenNames(edited)
@@ -162,6 +163,50 @@ func (c *Copy) ListEdited(later *Copy) []string {
 		return later.Roles[name] != roleRead || later.findCounterpart(name, &c.Index, c.hashRecorded) != ""
 	})
 	return append(c.shortenNames(edited), later.shortenNames(added)...)
+}
+
+// findRebuilt returns the compared files that a later copy has in a new folder, with the same name
+// and content. A cache may be named after the times of its sources, as in Hugging Face's datasets,
+// so a machine that downloads the same data again builds the same cache in another place.
+//
+// A folder's name can also be a label or a version. So the program itself must have made one of the
+// two files, and must use nothing in the old folder any more.
+func (c *Copy) findRebuilt(later *Copy) map[string]bool {
+	type likeness struct{ base, sum string }
+	oldFolders, newFolders := c.listFolders(), later.listFolders()
+	madeBefore, madeLater := c.listMade(), later.listMade()
+	isMade := map[likeness]bool{} // has an entry for each file in a new folder
+	for _, sums := range []map[string]string{later.Compared, later.Built} {
+		for name, sum := range sums {
+			if like := (likeness{path.Base(name), sum}); !oldFolders[path.Dir(name)] {
+				isMade[like] = isMade[like] || madeLater[name]
+			}
+		}
+	}
+	rebuilt := map[string]bool{}
+	for name, sum := range c.Compared {
+		isNewMade, isFound := isMade[likeness{path.Base(name), sum}]
+		rebuilt[name] = isFound && (isNewMade || madeBefore[name]) && !newFolders[path.Dir(name)]
+	}
+	return rebuilt
+}
+
+// listFolders returns the folders that have a stored, compared or built file.
+func (c *Copy) listFolders() map[string]bool {
+	folders := map[string]bool{}
+	for _, name := range slices.AppendSeq(c.listRecorded(), maps.Keys(c.Built)) {
+		folders[path.Dir(name)] = true
+	}
+	return folders
+}
+
+// listMade returns the files that the program has made, while it was loaded or just before.
+func (c *Copy) listMade() map[string]bool {
+	made := map[string]bool{}
+	for _, name := range slices.AppendSeq(slices.Clone(c.Prepared), maps.Keys(c.Made)) {
+		made[name] = true
+	}
+	return made
 }
 
 // ListEditedOnDisk names the files that are different or missing for the program at a path.

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -75,6 +77,40 @@ func TestPodThatDownloadsItsDataAgain(t *testing.T) {
 			t.Errorf("the restarted run ends with the %s, and an undisturbed one with the %s", got, want)
 		}
 	}
+}
+
+// caching names its cache after the time of its data, as Hugging Face's datasets does.
+const caching = `import os, shutil, lightning, torch
+os.chdir(os.path.dirname(__file__))
+cache = f"cache/{os.stat('data').st_mtime_ns}"
+if not os.path.exists(cache):
+    os.makedirs(cache)
+    shutil.copyfile("data", cache + "/info")
+open(cache + "/info").close()
+class Net(lightning.LightningModule):
+    def __init__(self):
+        super().__init__()
+        self.level = torch.nn.Parameter(torch.zeros(()))
+    def training_step(self, x): return (self.level - x).square().mean()
+    def configure_optimizers(self): return torch.optim.SGD(self.parameters(), 0.1)
+trainer = lightning.Trainer(max_epochs=1, logger=False, enable_checkpointing=False)
+trainer.fit(Net(), torch.utils.data.DataLoader(torch.ones(8), 2))
+`
+
+// TestScriptInAPodThatBuildsItsCacheAgain: only other content gets an objection.
+func TestScriptInAPodThatBuildsItsCacheAgain(t *testing.T) {
+	needAllScripts(t)
+	r, pod := newScriptRun(t, pythontest.Torch(t)), t.TempDir()
+	noError(t, os.WriteFile(pod+"/train.py", []byte(caching), 0o644))
+	restart := func(second int64, data string, flags ...string) []string {
+		noError(t, os.RemoveAll(pod+"/cache"))
+		noError(t, os.WriteFile(pod+"/data", []byte(data), 0o644))
+		noError(t, os.Chtimes(pod+"/data", time.Time{}, time.Unix(second, 0)))
+		return slices.Concat(r.flags, flags, []string{pod + "/train.py"})
+	}
+	mustRun(t, restart(1, "rows", "--set=how.stop_at=2")...)
+	mustRun(t, restart(2, "rows")...)
+	expectFailure(t, exitcode.Input, "objection file:cache/", restart(3, "other rows")...)
 }
 
 // TestResearcherWhoEditsWhileHerJobTrains: the edits come in step 1, and a new worker loads later.
