@@ -24,9 +24,13 @@ const (
 	// Namesakes calls a callback of the user's whose class is named like one of its library's that
 	// the job leaves out.
 	Namesakes Corrections = "namesakes"
+	// ValidationSteps lets a job validate at the steps at which its trainer does, if those have no
+	// period. Without it, the job validates at the ends of epochs.
+	ValidationSteps Corrections = "validation_steps"
 
 	// AllCorrections are those that this release knows.
-	AllCorrections = EvaluatedAnnotations + " " + SetupSeed + " " + WorldSize + " " + Namesakes
+	AllCorrections = EvaluatedAnnotations + " " + SetupSeed + " " + WorldSize + " " + Namesakes + " " +
+		ValidationSteps
 )
 
 // Has reports whether c includes one correction.

@@ -15,8 +15,19 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
-// countValidationSteps returns what.validate.every in steps.
+// ValidationCycle describes a trainer's validations that come at uneven distances. Lightning counts
+// its interval from the start of each epoch, so an interval that does not divide the epoch has no
+// period that what.validate.every could name. See job.ValidationSteps.
+type ValidationCycle struct {
+	Length ringleader.Step   `json:"length"` // after which the pattern repeats
+	Steps  []ringleader.Step `json:"steps"`  // the validated steps modulo Length, in ascending order
+}
+
+// countValidationSteps returns the number of steps after which the job's validations repeat.
 func (p *Program) countValidationSteps() ringleader.Step {
+	if len(p.Validations.Steps) > 0 {
+		return p.Validations.Length
+	}
 	if every := p.options.What.Validation.Every; every != job.EachEpoch {
 		return ringleader.Step(every)
 	}
@@ -25,7 +36,7 @@ func (p *Program) countValidationSteps() ringleader.Step {
 
 // findFirstValidation returns the step from which countValidationSteps counts.
 func (p *Program) findFirstValidation() ringleader.Step {
-	if p.options.What.Validation.Every != job.EachEpoch {
+	if p.options.What.Validation.Every != job.EachEpoch || len(p.Validations.Steps) > 0 {
 		return 0
 	}
 	return ringleader.Step(p.FirstEpoch.Step)

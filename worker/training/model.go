@@ -3,6 +3,7 @@ package training
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,9 @@ type Model struct {
 	ValidateEvery ringleader.Step
 	// ValidateFrom is the step from which ValidateEvery counts, such as that of job.FirstEpoch.
 	ValidateFrom ringleader.Step
+	// ValidateAt, unless it is empty, has the only steps of each period of ValidateEvery that have a
+	// validation. They are in ascending order, and the period's last step counts as 0.
+	ValidateAt []ringleader.Step
 	// EvaluateStored, if it is not nil, scores the state of a checkpoint while training goes on. A
 	// model without a Keeper needs none: Source.Evaluate does that.
 	EvaluateStored func(context.Context, *checkpoints.State) (Evaluation, error)
@@ -186,5 +190,13 @@ func GroupTensors(ts []Tensor, nameOf func(tensor string) string) []Group {
 
 // Validates tells whether the state of a step has a validation.
 func (m Model) Validates(step ringleader.Step) bool {
-	return m.ValidateEvery > 0 && step > 0 && step >= m.ValidateFrom && (step-m.ValidateFrom)%m.ValidateEvery == 0
+	if m.ValidateEvery <= 0 || step <= 0 || step < m.ValidateFrom {
+		return false
+	}
+	place := (step - m.ValidateFrom) % m.ValidateEvery
+	if len(m.ValidateAt) == 0 {
+		return place == 0
+	}
+	_, found := slices.BinarySearch(m.ValidateAt, place)
+	return found
 }

@@ -8,6 +8,7 @@ ANNOTATIONS = "annotations"  # those of the main file are evaluated, as python3 
 SETUP_SEED = "setup_seed"  # Lightning's seed is applied again before setup, as DDP does
 WORLD_SIZE = "world_size"  # WORLD_SIZE and Accelerate's state have the trainer's processes
 NAMESAKES = "namesakes"  # a callback is called although it is named like one of its library
+VALIDATION_STEPS = "validation_steps"  # the job follows validations that have no period
 
 
 class Corrections:

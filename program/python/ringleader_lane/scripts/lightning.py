@@ -119,9 +119,11 @@ def save_checkpoints(
     values, step = private.read_candidates(saver, trainer), trainer.global_step
     is_due = is_last = step == result.last
     if {saver.mode: saver.monitor} == adapter.plan["best"]:
-        # The job also scores its last step, and the ends of epochs if validations have no period.
+        # The job always scores its last step. If validations have no period, it may have scored
+        # other steps apart from the trainer's loop too, so that their states lack the numbers.
         is_due = adapter.hooks.state.find_numbers(step) is not None
-        if not adapter.find_period() and step in result.best:
+        is_extra = adapter.validation_cycle and is_last
+        if not adapter.find_period() and step in result.best and not is_extra:
             values[cast(str, saver.monitor)] = torch.tensor(result.scores[result.best.index(step)])
             is_due = True
         is_due = is_due or private.saves_after_training(saver, trainer)

@@ -38,6 +38,11 @@ class Batches:
         last = self.steps_per_epoch - 1
         return self.find_first(last) + self.count_rounds(last)
 
+    def count_steps_after(self, rounds: int) -> int:
+        """Returns the steps that are complete after a number of the training's rounds."""
+        epochs, rest = divmod(rounds, self.count_epoch_rounds())
+        return epochs * self.steps_per_epoch + rest // self.accumulated
+
     def find_first(self, step: int) -> int:
         """Returns the number of a step's first round in its epoch."""
         return step % self.steps_per_epoch * self.accumulated

@@ -45,6 +45,7 @@ class LightningLoop:
         self.optimization, self.validation = self.epoch.automatic_optimization, self.epoch.val_loop
         self.numbers: dict[str, float] = {}  # of the last validation
         self.step = 0  # of the present update
+        self.is_accumulating = False  # the present round is not the last of its step
         setattr(self.epoch, private.IS_LAST_BATCH, lambda: self.epoch.batch_progress.is_last_batch)
         self.wrap(self.epoch, "update_lr_schedulers", self.update_schedulers)
         self.wrap(self.validation, "on_run_start", self.begin_batches)
@@ -162,6 +163,7 @@ class LightningLoop:
             p.grad = torch.ones_like(p) if "optimizer_zero_grad" in own else None
         for number, reports in enumerate(rounds):
             is_last = number + 1 == len(rounds)
+            self.is_accumulating = not is_last
             if number:
                 self.begin_batch(first + number)
             self.run_round(first + number, reports, gradients, early, is_last)
@@ -264,7 +266,10 @@ class LightningLoop:
         if self.trainer.sanity_checking:
             self.run_validation()
         elif self.adapter.validates and not self.adapter.unsupported.is_waived("validation"):
-            self.adapter.hooks.validations.run_validation(self.step + 1, self.validate)
+            # Between two accumulated batches, the weights are still those of the step before.
+            is_early = self.adapter.validation_cycle and self.is_accumulating
+            step = self.step if is_early else self.step + 1
+            self.adapter.hooks.validations.run_validation(step, self.validate)
 
     def validate(self) -> dict[str, float]:
         adapter = self.adapter

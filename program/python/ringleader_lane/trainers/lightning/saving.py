@@ -53,7 +53,8 @@ class Schedule:
             return False
         if saver.save_top_k == -1 or not saver.monitor:
             return bool(saver.save_top_k == -1)
-        return not self.is_ranked() or not adapter.find_period()
+        is_followed = adapter.validation_cycle and not self.at_epoch_end
+        return not self.is_ranked() or not (adapter.find_period() or is_followed)
 
     def is_ranked(self) -> bool:
         """Tells whether the job scores its own checkpoints as the saver does."""

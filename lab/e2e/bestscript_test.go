@@ -1,0 +1,47 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+)
+
+// compareWithPython runs a script with python and as a job, and compares their results. It returns
+// the notes of the job.
+func compareWithPython(t *testing.T, file, settings string) string {
+	t.Helper()
+	python, out := pythontest.Torch(t), t.TempDir()
+	judge := exec.CommandContext(t.Context(), python, file, out, settings)
+	judge.Env = append(os.Environ(), "CUDA_VISIBLE_DEVICES=")
+	if text, err := judge.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, text)
+	}
+	r := newScriptRun(t, python, "--workers", "1")
+	_, notes, err := runProgram(t, append(r.flags, file, r.out, settings)...)
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, notes)
+	}
+	r.checkResult(t, readFile(t, filepath.Join(out, "result")))
+	return notes
+}
+
+// TestScriptKeepsTheBestOfUnevenValidations: an epoch has 11 batches, and the best step is within
+// one. With accumulation, Lightning validates in the middle of a step.
+func TestScriptKeepsTheBestOfUnevenValidations(t *testing.T) {
+	needAllScripts(t)
+	for name, settings := range map[string]string{
+		"a quarter":    `{"goal": 0.5, "val_check_interval": 0.25}`,
+		"accumulation": `{"goal": 0.28, "val_check_interval": 3, "accumulate_grad_batches": 2}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			notes := compareWithPython(t, "testdata/lightning_best.py", settings)
+			if strings.Contains(notes, "ends of epochs") {
+				t.Errorf("the job has a note about its best checkpoint:\n%s", notes)
+			}
+		})
+	}
+}
