@@ -45,3 +45,19 @@ func TestScriptKeepsTheBestOfUnevenValidations(t *testing.T) {
 		})
 	}
 }
+
+// TestScriptKeepsTheWeightsThatWereScored: hooks shrink the weights after each validation, and the
+// checkpoints must not have that change.
+func TestScriptKeepsTheWeightsThatWereScored(t *testing.T) {
+	needAllScripts(t)
+	for file, settings := range map[string]string{
+		"lightning_best.py":    `{"goal": 0.7, "shrinks_in": "on_train_epoch_start on_train_end"}`,
+		"transformers_best.py": `{"save_strategy": "epoch", "shrinks_in": "on_epoch_begin"}`,
+	} {
+		t.Run(file, func(t *testing.T) {
+			if notes := compareWithPython(t, "testdata/"+file, settings); strings.Contains(notes, "other weights") {
+				t.Errorf("the job has a note about its checkpoints:\n%s", notes)
+			}
+		})
+	}
+}

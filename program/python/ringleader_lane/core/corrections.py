@@ -9,6 +9,7 @@ SETUP_SEED = "setup_seed"  # Lightning's seed is applied again before setup, as 
 WORLD_SIZE = "world_size"  # WORLD_SIZE and Accelerate's state have the trainer's processes
 NAMESAKES = "namesakes"  # a callback is called although it is named like one of its library
 VALIDATION_STEPS = "validation_steps"  # the job follows validations that have no period
+SCORED_WEIGHTS = "scored_weights"  # a script saves the weights that a validation has scored
 
 
 class Corrections:

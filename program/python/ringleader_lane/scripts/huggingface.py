@@ -15,7 +15,7 @@ from ..trainers.huggingface.adapter import HuggingFaceAdapter
 from ..trainers.huggingface.checks import is_tracker
 from ..trainers.huggingface.saving import list_left
 from ..usercode.clocks import READINGS
-from .loading import Result, load_state, print_note
+from .loading import Result, load_scored, load_state, print_note
 
 if TYPE_CHECKING:
     from transformers import Trainer
@@ -52,9 +52,13 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
         first_values = {
             name: store_tensor(t.detach().clone()) for name, t in tensors if name in later
         }
+    scored = {}  # the best step's values of the tensors that hooks have changed after its score
     left = list_left(adapter, adapter.steps, last)
     for step in sorted({best or last, last, *(step for step in result.kept if step in left)}):
         load_history(adapter, result, step, folder)
+        load_scored(adapter)
+        if step == best:
+            scored = {n: store_tensor(t.clone()) for n, t in adapter.hooks.state.scored.items()}
         if arguments.save_strategy != "no" and (arguments.save_strategy != "best" or step == best):
             with replace_attributes(handler, callbacks=called):
                 private.save_checkpoint(trainer, trainer.model)
@@ -76,7 +80,7 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
     # The job has called on_train_end, but with another output_dir. The weights stay the job's.
     history = state.log_history
     if best and is_loaded:
-        load_tensors(adapter.network, first_values | result.read_state(best).tensors)
+        load_tensors(adapter.network, first_values | result.read_state(best).tensors | scored)
     with replace_attributes(handler, callbacks=[*called, *trackers]):
         handler.on_train_end(arguments, state, trainer.control)
     if not (best and is_loaded):

@@ -13,7 +13,7 @@ from ..trainers.lightning.adapter import LightningAdapter
 from ..trainers.lightning.checks import name_library_classes
 from ..trainers.lightning.loggercalls import list_calls, repeat_calls
 from ..trainers.lightning.saving import Schedule
-from .loading import Result, load_state, print_note
+from .loading import Result, load_scored, load_state, print_note
 from .savers import Saver
 
 if TYPE_CHECKING:
@@ -156,6 +156,7 @@ def load_progress(
     adapter: LightningAdapter, trainer: pl.Trainer, result: Result, step: int
 ) -> None:
     load_state(adapter, result, step)
+    load_scored(adapter)
     adapter.loop.set_progress(step, has_ended=True)
     private.write_logged_step(trainer, step)
     trainer.should_stop = adapter.trainer.should_stop

@@ -11,7 +11,7 @@ from ..state.trees import decode_tree
 from ..torch.bulk import CPU
 from ..torch.parts import Parts, TensorTable
 from ..torch.settings import apply_settings
-from ..torch.tensors import load_tensors
+from ..torch.tensors import list_tensors, load_tensors
 from ..trainers.adapter import Adapter
 
 
@@ -39,6 +39,13 @@ def load_state(adapter: Adapter, result: Result, step: int) -> None:
     Parts(adapter.parts, adapter.network).write_state(optimizer, state.tree["parts"])
     adapter.functions.step = step
     adapter.hooks.codec.write_state(state.tree["trainer"], table)
+
+
+def load_scored(adapter: Adapter) -> None:
+    """Undoes what hooks have done to the loaded step's model after its validation."""
+    tensors = list_tensors(adapter.network)[0]
+    for name, value in adapter.hooks.state.scored.items():
+        tensors[name].detach().copy_(value)
 
 
 def print_note(text: str) -> None:

@@ -50,6 +50,8 @@ class CheckpointCodec:
             tree["library"] = self.encode_logs(self.adapter.read_library(for_shards=False), codec)
             tree["attributes"], tree["stopped"] = self.tracker.read_kept(codec), self.state.stopped
             tree["waive"] = sorted(self.adapter.plan["waive"])
+        if self.state.scored and whole:
+            tree["scored"] = self.state.encode({"scored": self.state.scored}, codec)
         return tree
 
     def encode_logs(self, logs: object, codec: Codec) -> object:
@@ -72,6 +74,7 @@ class CheckpointCodec:
             return revive_value(codec.decode(tree[name]), None, "trainer")
 
         self.state.validated = decode("validated") if "validated" in tree else None
+        self.state.scored = decode("scored")["scored"] if "scored" in tree else {}
         if "library" in tree:
             self.state.is_full, self.state.stopped, own = True, tree["stopped"], decode("callbacks")
             # A callback may keep or change the dict that it loads, so the search has its own.

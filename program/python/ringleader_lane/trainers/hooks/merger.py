@@ -38,6 +38,7 @@ class UpdateMerger:
         state = self.state
         reports = [state.make_codec().decode(tree) for tree in self.reports or () if tree]
         self.reports, state.figures, state.structure = None, {}, {}
+        state.scored = {}
         self.written = {write.key for report in reports for write in read_writes(report)}
         if not state.is_full:
             self.stateless.begin_update(reports)  # it may make the state full

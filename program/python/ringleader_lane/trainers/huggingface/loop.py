@@ -19,6 +19,9 @@ from .checks import name_metric
 # All workers must get the same numbers from an evaluation.
 TIMES = ("_runtime", "_per_second", "_model_preparation_time", "_mem_cpu_alloc_delta")
 
+# An update raises these events after the point at which the Trainer would save the step.
+LATE = ("on_epoch_end", "on_epoch_begin", "on_step_begin", "on_train_end")
+
 # A job fixes these arguments.
 FIXED = (
     *("per_device_train_batch_size", "gradient_accumulation_steps", "dataloader_drop_last"),
@@ -230,7 +233,9 @@ class HuggingFaceLoop:
                 "trainer",
             )
         if ends_epoch or control.should_training_stop:
-            with adapter.hooks.checks.watch_scored(step + 1, "on_epoch_end"):
+            # A script's model keeps the last step's weights if that step is also the best one.
+            is_final = control.should_training_stop and self.arguments.load_best_model_at_end
+            with adapter.hooks.checks.watch_scored(step + 1, "on_epoch_end", not is_final):
                 self.raise_event("on_epoch_end")
             self.log_save_evaluate(step, *shown)
         if control.should_training_stop:

@@ -33,6 +33,8 @@ EARLY = (
     "backward",
 )
 BETWEEN = ("on_after_backward", "on_train_batch_end", "on_train_batch_start")
+# An update calls these hooks after the point at which Lightning would save the step.
+LATE = ("on_train_epoch_start", "on_train_batch_start", "on_train_end", "on_fit_end")
 
 PROBED_BATCHES = 2  # of a validation in the preflight
 
