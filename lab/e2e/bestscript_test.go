@@ -61,3 +61,13 @@ func TestScriptKeepsTheWeightsThatWereScored(t *testing.T) {
 		})
 	}
 }
+
+func TestScriptKeepsEachBestModel(t *testing.T) {
+	needAllScripts(t)
+	for name, settings := range map[string]string{
+		"all":     `{"save_strategy": "best"}`,
+		"a limit": `{"save_strategy": "best", "save_total_limit": 2}`,
+	} {
+		t.Run(name, func(t *testing.T) { compareWithPython(t, "testdata/transformers_best.py", settings) })
+	}
+}

@@ -13,7 +13,7 @@ from ..torch.tensors import list_tensors, load_tensors, store_tensor
 from ..trainers.huggingface import private
 from ..trainers.huggingface.adapter import HuggingFaceAdapter
 from ..trainers.huggingface.checks import is_tracker
-from ..trainers.huggingface.saving import list_left
+from ..trainers.huggingface.saving import leaves_earlier_best, list_left
 from ..usercode.clocks import READINGS
 from .loading import Result, load_scored, load_state, print_note
 
@@ -53,13 +53,14 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
             name: store_tensor(t.detach().clone()) for name, t in tensors if name in later
         }
     scored = {}  # the best step's values of the tensors that hooks have changed after its score
-    left = list_left(adapter, adapter.steps, last)
+    left = result.kept if leaves_earlier_best(adapter) else list_left(adapter, adapter.steps, last)
     for step in sorted({best or last, last, *(step for step in result.kept if step in left)}):
         load_history(adapter, result, step, folder)
         load_scored(adapter)
         if step == best:
             scored = {n: store_tensor(t.clone()) for n, t in adapter.hooks.state.scored.items()}
-        if arguments.save_strategy != "no" and (arguments.save_strategy != "best" or step == best):
+        was_best = step in (best, trainer.state.best_global_step)
+        if arguments.save_strategy != "no" and (arguments.save_strategy != "best" or was_best):
             with replace_attributes(handler, callbacks=called):
                 private.save_checkpoint(trainer, trainer.model)
                 handler.on_save(arguments, trainer.state, trainer.control)

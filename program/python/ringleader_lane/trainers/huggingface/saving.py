@@ -26,7 +26,15 @@ def list_left(adapter: HuggingFaceBase, steps: int, last: int) -> range:
     return saved[max(0, len(saved) - limit + 1) :] if limit > 0 else saved
 
 
+def leaves_earlier_best(adapter: HuggingFaceBase) -> bool:
+    """Tells whether the Trainer saves each new best model, and keeps more than the last of them."""
+    return bool(adapter.arguments.save_strategy == "best" and adapter.arguments.save_total_limit != 1)
+
+
 def choose_keep_every(adapter: HuggingFaceBase, steps: int) -> int:
+    if leaves_earlier_best(adapter):  # any validation may be a new best
+        every = adapter.find_period() or steps
+        return join_periods([every], steps) if is_affordable(adapter.network, steps // every) else 0
     left, period = list_left(adapter, steps, steps), find_period(adapter, steps)
     if not left:
         return 0
@@ -38,16 +46,14 @@ def choose_keep_every(adapter: HuggingFaceBase, steps: int) -> int:
 
 def note_saves(adapter: HuggingFaceBase) -> list[str]:
     """Names the checkpoints that a script's Trainer would leave, and a run does not."""
-    steps, arguments = adapter.steps, adapter.arguments
-    advice = "checkpoint export --dir converts any of the job's own checkpoints"
-    if arguments.save_strategy == "best" and arguments.save_total_limit != 1:
-        return [
-            f"trainer would leave the earlier best checkpoints too, and a run does not; {advice}"
-        ]
-    keep_every = adapter.plan.get("keep_every", 0)
-    if all(keeps_period(keep_every, step, steps) for step in list_left(adapter, steps, steps)):
+    steps, keep_every = adapter.steps, adapter.plan.get("keep_every", 0)
+    period, left = find_period(adapter, steps), list(list_left(adapter, steps, steps))
+    if leaves_earlier_best(adapter):
+        period = adapter.find_period() or steps
+        left = [period]
+    if all(keeps_period(keep_every, step, steps) for step in left):
         return []
     return [
         "trainer would leave more checkpoints in output_dir than the job keeps; to get all, set "
-        f"how.checkpoint.every and how.checkpoint.keep_every to {find_period(adapter, steps)}"
+        f"how.checkpoint.every and how.checkpoint.keep_every to {period}"
     ]
