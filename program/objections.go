@@ -22,6 +22,7 @@ var preflightKinds = []objection.Kind{
 	objection.MeanLoss, objection.UnusedOptimizer, objection.OutsideParameter, objection.SeparatedView,
 	objection.RoundedGradient, objection.GatheredLoss, objection.SplitBatch, objection.GradientHook,
 	objection.CarriedValue, objection.AccumulatedBuffer, objection.LoaderSplit, objection.LostCheckpoints,
+	objection.OuterAutocast,
 }
 
 // CheckObjections returns an *objection.Error for the objections that the job does not waive.

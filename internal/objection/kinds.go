@@ -51,6 +51,7 @@ const (
 	AccumulatedBuffer Kind = "buffer:NAME"
 	LoaderSplit       Kind = "loader-split"
 	LostCheckpoints   Kind = "checkpoints:NAME"
+	OuterAutocast     Kind = "outer-autocast"
 )
 
 // Objections to a program that its training may be the first to show.
@@ -99,7 +100,7 @@ var kinds = []Kind{
 	UnequalShares, FailedRequests, LostRows,
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
-	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints,
+	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints, OuterAutocast,
 	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, UnmergedMetric, LostOutputs,
 
 	LateImpressions, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,

@@ -15,8 +15,11 @@ import threading
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
+import torch
+
 from ..core.errors import Refused
 from ..core.libraries import LIGHTNING, refuse_sharding
+from ..core.objections import add_objection
 from ..torch.lazy_cuda import answer_for_gpu, stay_on_host
 from ..torch.private import is_casting
 from ..trainers.attributes.folder import Folder, mirror_folders
@@ -80,11 +83,7 @@ def capture_call(
     outcome: queue.SimpleQueue[Call | BaseException] = queue.SimpleQueue()
 
     def park(call: Call) -> None:
-        if is_casting():  # it holds only in this thread
-            World.notes.append(
-                "trainer is called within torch.autocast, which the job does not follow; want the "
-                'argument precision="bf16-mixed" or bf16=True'
-            )
+        check_autocast(call)
         outcome.put(call)
         threading.Event().wait()
 
@@ -115,6 +114,27 @@ def capture_call(
     with audit_events(lambda *_: None):  # the job does not depend on these listings
         redirect_outputs(found, scratch, replaced)
     return found.parts
+
+
+def check_autocast(call: Call) -> None:
+    """An autocast around the call holds only in the script's thread, so no training step has it.
+
+    The library's own training differs only if the autocast is for its device, and if the trainer
+    does not enter one of its own.
+    """
+    if not is_casting():
+        return
+    reason = "trainer is called within torch.autocast, which the job does not follow"
+    argument = 'the argument precision="bf16-mixed" or bf16=True'
+    if isinstance(arguments := call.parts[-1], dict):
+        has_own = "16" in str(arguments.get("precision"))
+    else:
+        has_own = call.trainer.args.bf16 or call.trainer.args.fp16
+    if has_own or not torch.is_autocast_enabled("cuda" if call.wants_gpu else "cpu"):
+        World.notes.append(f"{reason}; want {argument}")
+        return
+    remedy = f"replace it with {argument}"
+    add_objection("outer-autocast", "trainer", f"{reason}, so it would compute in float32", remedy)
 
 
 def redirect_outputs(call: Call, scratch: str, replaced: list[str]) -> None:

@@ -71,3 +71,16 @@ func TestScriptKeepsEachBestModel(t *testing.T) {
 		t.Run(name, func(t *testing.T) { compareWithPython(t, "testdata/transformers_best.py", settings) })
 	}
 }
+
+// TestScriptWithinAutocast: the job objects only if the library's own training would cast more.
+func TestScriptWithinAutocast(t *testing.T) {
+	needAllScripts(t)
+	const file = "testdata/lightning_autocast.py"
+	compareWithPython(t, file, "bf16-mixed")
+	r := newScriptRun(t, pythontest.Torch(t), "--workers", "1")
+	if _, said, err := runProgram(t, append(r.flags, file, r.out, "32-true")...); err == nil || !strings.Contains(said, "objection outer-autocast") {
+		t.Fatalf("%v, want an objection:\n%s", err, said)
+	}
+	mustRun(t, append(r.flags, "--set", "what.program.waive=[outer-autocast]", file, r.out, "32-true")...)
+	r.checkResult(t, "torch.float32")
+}
