@@ -36,7 +36,7 @@ type outputCall struct {
 
 	isShared     bool  // other workers may be storing outputs too
 	storeErr     error // of keepFiles
-	hasLostOlder bool  // keepFiles has removed older outputs of the same run
+	hasLostOlder bool  // older outputs of the same run have been removed
 
 	mu      sync.Mutex         // of dropped
 	dropped map[error][]string // names by reason
@@ -236,6 +236,19 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser, run int)
 		return fmt.Sprintf("kept 1 output (%s)", printable.Bytes(size))
 	}
 	return fmt.Sprintf("kept %d outputs (%s)", kept, printable.Bytes(size))
+}
+
+// recallDisplaced learns whether earlier evaluations, perhaps on other workers, have displaced
+// outputs of the run.
+func (c *outputCall) recallDisplaced(ctx context.Context, useStore storeUser, run int) {
+	if useStore == nil || run == 0 || c.hasLostOlder || c.storeErr != nil {
+		return
+	}
+	// A store that stays away fails the final checkpoint anyway.
+	_ = useStore(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
+		c.hasLostOlder, err = outputs.HasDisplaced(ctx, store, run)
+		return err
+	})
 }
 
 // putFile stores the file. It returns a reason if the file is to blame, and an error of the store.

@@ -247,3 +247,20 @@ func TestRemovedOutputsFailTheLastEvaluation(t *testing.T) {
 		}
 	}
 }
+
+// TestEarlierRemovalsFailTheLastEvaluation: the last evaluation removes nothing itself, and has no
+// memory of the others but the store.
+func TestEarlierRemovalsFailTheLastEvaluation(t *testing.T) {
+	for lastRun, fails := range map[int]bool{1: true, 2: false} {
+		o := optionsForOutputs(t, "def evaluate(params, config, outputs, step):\n    for i in range(600 * (step < 3)): (outputs / f'{step}-{i}').touch()\n    return {}")
+		run := 1
+		o.Objects, o.RunNumber = func() bool { return true }, func() int { return run }
+		w := openWriting(t, o)
+		w.evaluateAt(1)
+		w.evaluateAt(2)
+		run = lastRun
+		if text := w.evaluateAt(int(w.program.steps)); strings.Contains(text, "objection lost-outputs") != fails {
+			t.Errorf("run %d: %s", lastRun, text)
+		}
+	}
+}
