@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import abc
 import contextlib
 from typing import Any
 
@@ -34,6 +35,10 @@ class HuggingFaceBase(Adapter):
         )
         self.shard_hooks = [n for n in ("training_step", "compute_loss") if n in self.overridden]
         self.shard_hooks += [] if self.shard_hooks else ["the model"]
+
+    @abc.abstractmethod
+    def find_period(self) -> int | None:
+        """Returns the steps between two evaluations of the Trainer, or None if it makes none."""
 
     def change(self, owner: object, **values: object) -> None:
         self.changes.enter_context(replace_attributes(owner, **values))

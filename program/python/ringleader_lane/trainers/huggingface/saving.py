@@ -28,7 +28,9 @@ def list_left(adapter: HuggingFaceBase, steps: int, last: int) -> range:
 
 def leaves_earlier_best(adapter: HuggingFaceBase) -> bool:
     """Tells whether the Trainer saves each new best model, and keeps more than the last of them."""
-    return bool(adapter.arguments.save_strategy == "best" and adapter.arguments.save_total_limit != 1)
+    return bool(
+        adapter.arguments.save_strategy == "best" and adapter.arguments.save_total_limit != 1
+    )
 
 
 def choose_keep_every(adapter: HuggingFaceBase, steps: int) -> int:

@@ -99,7 +99,7 @@ def check_savers(adapter: LightningBase) -> list[str]:
         period = schedule.find_period()
         if keeps_period(adapter.plan.get("keep_every", 0), period, steps):
             continue
-        if schedule.is_ranked():  # that may well be the same checkpoint
+        if schedule.is_ranked():  # the job has other validations, which may find the same step
             notes.append(UNEVEN)
             continue
         reason = (
