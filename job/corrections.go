@@ -27,8 +27,8 @@ const (
 	// ValidationSteps lets a job validate at the steps at which its trainer does, if those have no
 	// period. Without it, the job validates at the ends of epochs.
 	ValidationSteps Corrections = "validation_steps"
-	// ScoredWeights adds the weights that a validation has scored to the state of a script's step, if
-	// a hook changes them before the step ends.
+	// ScoredWeights adds the weights that a validation has scored to the state of a script's step,
+	// if a hook changes them before the step ends.
 	ScoredWeights Corrections = "scored_weights"
 
 	// AllCorrections are those that this release knows.

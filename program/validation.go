@@ -20,7 +20,7 @@ import (
 // period that what.validate.every could name. See job.ValidationSteps.
 type ValidationCycle struct {
 	Length ringleader.Step   `json:"length"` // after which the pattern repeats
-	Steps  []ringleader.Step `json:"steps"`  // the validated steps modulo Length, in ascending order
+	Steps  []ringleader.Step `json:"steps"`  // the validated steps modulo Length, sorted
 }
 
 // countValidationSteps returns the number of steps after which the job's validations repeat.

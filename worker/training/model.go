@@ -46,8 +46,8 @@ type Model struct {
 	ValidateEvery ringleader.Step
 	// ValidateFrom is the step from which ValidateEvery counts, such as that of job.FirstEpoch.
 	ValidateFrom ringleader.Step
-	// ValidateAt, unless it is empty, has the only steps of each period of ValidateEvery that have a
-	// validation. They are in ascending order, and the period's last step counts as 0.
+	// ValidateAt, unless it is empty, has the only steps of each period of ValidateEvery that have
+	// a validation. They are in ascending order, and the period's last step counts as 0.
 	ValidateAt []ringleader.Step
 	// EvaluateStored, if it is not nil, scores the state of a checkpoint while training goes on. A
 	// model without a Keeper needs none: Source.Evaluate does that.

@@ -1,4 +1,4 @@
-"""The messages that only programs with a trainer get: see messages.py."""
+"""The messages that only concern programs with a trainer: see messages.py."""
 
 from __future__ import annotations
 
@@ -50,3 +50,10 @@ class Measured(TypedDict):
 
 class SettleRequest(TypedDict):
     stacks: list[str]
+
+
+class ValidationCycle(TypedDict):
+    """See ValidationCycle in validation.go."""
+
+    length: int
+    steps: list[int]
