@@ -194,19 +194,19 @@ func TestScriptWithDifferingStates(t *testing.T) {
 	expectFailure(t, exitcode.Failed, "first in model.process", r.lightning("--unsteady")...)
 }
 
-// TestScriptWithUnevenValidations: fit scores the steps 2, 5, 8 and 11, and the job the ends of
-// epochs. Each checkpoint must get its own score, or step 9 would seem best.
+// TestScriptWithUnevenValidations: fit scores the steps 2, 5, 8 and 11, of which 8 is the best. The
+// end of an epoch, step 6, would be better still, but must not compete.
 func TestScriptWithUnevenValidations(t *testing.T) {
 	needAllScripts(t)
 	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
 	_, stderr, err := runProgram(t, r.lightning("--interval", "2")...)
-	if note := "among the ends of epochs"; err != nil || !strings.Contains(stderr, note) {
-		t.Fatalf("%v, want the note %q:\n%s", err, note, stderr)
+	if note := "among the ends of epochs"; err != nil || strings.Contains(stderr, note) {
+		t.Fatalf("%v, want no note %q:\n%s", err, note, stderr)
 	}
 	if _, err := os.Stat(filepath.Join(r.out, "sample")); err != nil {
 		t.Errorf("the file of a hook is missing: %v", err)
 	}
-	r.checkResult(t, lightningResult)
+	r.checkResult(t, "1e3 12 4 True "+levelAfter(12)+" "+levelAfter(8)+"\n")
 }
 
 // TestScriptsAgreeWithTheirProcesses: the judge is the same script in two processes of its library.

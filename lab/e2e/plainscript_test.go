@@ -1,0 +1,86 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+)
+
+// compareWithPython runs a script with python and as a job, and compares their results. It returns
+// the notes of the job.
+func compareWithPython(t *testing.T, file, settings string) string {
+	t.Helper()
+	python, out := pythontest.Torch(t), t.TempDir()
+	judge := exec.CommandContext(t.Context(), python, file, out, settings)
+	judge.Env = append(os.Environ(), "CUDA_VISIBLE_DEVICES=")
+	if text, err := judge.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, text)
+	}
+	r := newScriptRun(t, python, "--workers", "1")
+	_, notes, err := runProgram(t, append(r.flags, file, r.out, settings)...)
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, notes)
+	}
+	r.checkResult(t, readFile(t, filepath.Join(out, "result")))
+	return notes
+}
+
+// TestScriptKeepsTheBestOfUnevenValidations: an epoch has 11 batches, and the best step is within
+// one. With accumulation, Lightning validates in the middle of a step.
+func TestScriptKeepsTheBestOfUnevenValidations(t *testing.T) {
+	needAllScripts(t)
+	for name, settings := range map[string]string{
+		"a quarter":    `{"goal": 0.5, "val_check_interval": 0.25}`,
+		"accumulation": `{"goal": 0.28, "val_check_interval": 3, "accumulate_grad_batches": 2}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			notes := compareWithPython(t, "testdata/lightning_best.py", settings)
+			if strings.Contains(notes, "ends of epochs") {
+				t.Errorf("the job has a note about its best checkpoint:\n%s", notes)
+			}
+		})
+	}
+}
+
+// TestScriptKeepsTheWeightsThatWereScored: hooks shrink the weights after each validation, and the
+// checkpoints must not have that change.
+func TestScriptKeepsTheWeightsThatWereScored(t *testing.T) {
+	needAllScripts(t)
+	for file, settings := range map[string]string{
+		"lightning_best.py":    `{"goal": 0.7, "shrinks_in": "on_train_epoch_start on_train_end"}`,
+		"transformers_best.py": `{"save_strategy": "epoch", "shrinks_in": "on_epoch_begin"}`,
+	} {
+		t.Run(file, func(t *testing.T) {
+			if notes := compareWithPython(t, "testdata/"+file, settings); strings.Contains(notes, "other weights") {
+				t.Errorf("the job has a note about its checkpoints:\n%s", notes)
+			}
+		})
+	}
+}
+
+func TestScriptKeepsEachBestModel(t *testing.T) {
+	needAllScripts(t)
+	for name, settings := range map[string]string{
+		"all":     `{"save_strategy": "best"}`,
+		"a limit": `{"save_strategy": "best", "save_total_limit": 2}`,
+	} {
+		t.Run(name, func(t *testing.T) { compareWithPython(t, "testdata/transformers_best.py", settings) })
+	}
+}
+
+// TestScriptWithinAutocast: the job objects only if the library's own training would cast more.
+func TestScriptWithinAutocast(t *testing.T) {
+	needAllScripts(t)
+	const file = "testdata/lightning_autocast.py"
+	compareWithPython(t, file, "bf16-mixed")
+	r := newScriptRun(t, pythontest.Torch(t), "--workers", "1")
+	if _, said, err := runProgram(t, append(r.flags, file, r.out, "32-true")...); err == nil || !strings.Contains(said, "objection outer-autocast") {
+		t.Fatalf("%v, want an objection:\n%s", err, said)
+	}
+	mustRun(t, append(r.flags, "--set", "what.program.waive=[outer-autocast]", file, r.out, "32-true")...)
+	r.checkResult(t, "torch.float32")
+}
