@@ -192,6 +192,14 @@ def test_a_callback_with_a_name_of_the_library_is_called_in_new_runs() -> None:
         "int(os.environ.get('WORLD_SIZE', 1))",
         "int(os.environ['LOCAL_WORLD_SIZE']) + int(os.environ['LOCAL_RANK'])",
         "accelerate.PartialState().num_processes",
+        *(
+            f"{size} if isinstance(s := self.trainer.strategy, L.strategies.ParallelStrategy) else 1"
+            for size in (
+                "s.num_processes",
+                "len(s.parallel_devices)",
+                "s.distributed_sampler_kwargs['num_replicas']",
+            )
+        ),
     ],
 )
 def test_the_number_of_processes_is_torchruns_in_new_runs(size: str) -> None:

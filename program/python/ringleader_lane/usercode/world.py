@@ -74,7 +74,8 @@ SINGLE = (
 # Those of SINGLE that answers_size corrects.
 ANSWERED = (
     *("PartialState.num_processes", "AcceleratorState.num_processes"),
-    *(f"{UTILITIES}.total_processes_number", "SingleDeviceStrategy.world_size"),
+    f"{UTILITIES}.total_processes_number",
+    *(f"SingleDeviceStrategy.{name}" for name in OF_STRATEGY),
 )
 # Modules of Lightning, and their classes of which DDP's strategy is an instance, unlike a job's.
 PARALLEL = ("strategies.parallel", "ParallelStrategy"), ("strategies.ddp", "DDPStrategy")
@@ -153,7 +154,7 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
             with contextlib.suppress(AttributeError):
                 is_right |= name in SIZES and World.size in (0, plain(*arguments))
             if not is_right and what in ANSWERED and answers_size(line, name):
-                return World.size
+                return express_size(name, *arguments)
             if not is_right:
                 record_read(line, "len" if name == "__len__" else name, what)
         return plain(*arguments, **keywords)
@@ -175,6 +176,15 @@ def answers_size(line: SourceLine, name: str) -> bool:
     return True
 
 
+def express_size(name: str, owner: Any = None) -> object:
+    """Returns what an attribute of ANSWERED is in the first of several processes."""
+    if name == "parallel_devices":
+        return [owner.root_device] * World.size
+    if name == "distributed_sampler_kwargs":
+        return {"num_replicas": World.size, "rank": 0}
+    return World.size
+
+
 def record_read(line: SourceLine, name: str, what: str) -> None:
     """name is the one in the source, and what the one for the user. Without what, it is a rank."""
     if is_only_shown(line, name):
@@ -194,16 +204,23 @@ def watch_local_rank(arguments: Any) -> None:
 
 
 class WatchedStrategy(abc.ABCMeta):
-    """The metaclass of PARALLEL. A script may divide its batch size only for such a strategy."""
+    """The metaclass of PARALLEL. A script may divide its batch size only for such a strategy.
+
+    A job's strategy passes for a parallel one, whose attributes ANSWERED has. It cannot pass for
+    DDP's, because code would then look for the model inside of DDP's wrapper.
+    """
 
     def __instancecheck__(cls, instance: object) -> bool:
         is_instance = super().__instancecheck__(instance)
         is_parallel = any(cls.__name__ == kind for _, kind in PARALLEL)
-        is_strategy = isinstance(type(instance), abc.ABCMeta)  # and not, for example, its name
+        is_strategy = any(c.__name__ == "SingleDeviceStrategy" for c in type(instance).__mro__)
         if is_parallel and is_strategy and not is_instance and not find_compile_test()():
             line = find_calling_line()
-            if not line.origin.is_library():
-                record_read(line, "isinstance", "the class of trainer.strategy")
+            if line.origin.is_library():
+                return False
+            if cls.__name__ == "ParallelStrategy" and answers_size(line, "isinstance"):
+                return True
+            record_read(line, "isinstance", "the class of trainer.strategy")
         return is_instance
 
 
