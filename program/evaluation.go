@@ -134,7 +134,6 @@ func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []
 	p.noteDropped(false)
 	// A later evaluation may still write the files, or replace them.
 	if err == nil && p.options.Objects != nil && p.options.Objects() && training.StepOf(ctx) == p.steps {
-		call.recallDisplaced(ctx, p.options.UseStore, p.findRunNumber())
 		if left := p.options.What.Program.Waivers().Check(call.listObjections()...); left != nil {
 			err = &Error{Text: p.options.redactor.Hide(left.Error())}
 		}

@@ -36,7 +36,7 @@ type outputCall struct {
 
 	isShared     bool  // other workers may be storing outputs too
 	storeErr     error // of keepFiles
-	hasLostOlder bool  // older outputs of the same run have been removed
+	hasLostOlder bool  // keepFiles has removed older outputs of the same run
 
 	mu      sync.Mutex         // of dropped
 	dropped map[error][]string // names by reason
@@ -238,19 +238,6 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser, run int)
 	return fmt.Sprintf("kept %d outputs (%s)", kept, printable.Bytes(size))
 }
 
-// recallDisplaced learns whether earlier evaluations, perhaps on other workers, have displaced
-// outputs of the run.
-func (c *outputCall) recallDisplaced(ctx context.Context, useStore storeUser, run int) {
-	if useStore == nil || run == 0 || c.hasLostOlder || c.storeErr != nil {
-		return
-	}
-	// A store that stays away fails the final checkpoint anyway.
-	_ = useStore(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
-		c.hasLostOlder, err = outputs.HasDisplaced(ctx, store, run)
-		return err
-	})
-}
-
 // putFile stores the file. It returns a reason if the file is to blame, and an error of the store.
 func (f outputFile) putFile(ctx context.Context, store checkpoints.Store, name string) (reason, err error) {
 	body, reason := openWritten(f.root, f.path, f.fileStamp)
@@ -273,7 +260,9 @@ func (c *outputCall) listNotes() []string {
 // and the outputs of an earlier run in the store are there to be replaced.
 func (c *outputCall) listObjections() []objection.Objection {
 	reasons := c.explainDropped(func(reason error) bool { return reason != errNotRegular && reason != errFailed })
-	if c.hasLostOlder {
+	// The files of hooks are a part of the state. Those of an earlier evaluation are not: a fast
+	// gang skips evaluations, so their number must not decide whether a job succeeds.
+	if c.hasLostOlder && c.isShared {
 		reasons = append(reasons, "the run's oldest outputs have been removed: "+errOutputLimit.Error())
 	}
 	if len(reasons) == 0 {

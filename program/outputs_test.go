@@ -232,9 +232,9 @@ func TestLostOutputsFailTheLastEvaluation(t *testing.T) {
 	}
 }
 
-// TestRemovedOutputsFailTheLastEvaluation: unless an earlier run has written them.
-func TestRemovedOutputsFailTheLastEvaluation(t *testing.T) {
-	for lastRun, fails := range map[int]bool{1: true, 2: false} {
+// TestRemovedOutputsDoNotFailTheLastEvaluation: a long job may write samples at each evaluation.
+func TestRemovedOutputsDoNotFailTheLastEvaluation(t *testing.T) {
+	for _, lastRun := range []int{1, 2} {
 		o := optionsForOutputs(t, "def evaluate(params, config, outputs, step):\n    for i in range(600): (outputs / f'{step}-{i}').touch()\n    return {}")
 		run := 1
 		o.Objects, o.RunNumber = func() bool { return true }, func() int { return run }
@@ -242,24 +242,7 @@ func TestRemovedOutputsFailTheLastEvaluation(t *testing.T) {
 		last := int(w.program.steps)
 		w.evaluateAt(last - 1)
 		run = lastRun
-		if text := w.evaluateAt(last); strings.Contains(text, "objection lost-outputs") != fails || !strings.Contains(text, "the oldest outputs are removed") {
-			t.Errorf("run %d: %s", lastRun, text)
-		}
-	}
-}
-
-// TestEarlierRemovalsFailTheLastEvaluation: the last evaluation removes nothing itself, and has no
-// memory of the others but the store.
-func TestEarlierRemovalsFailTheLastEvaluation(t *testing.T) {
-	for lastRun, fails := range map[int]bool{1: true, 2: false} {
-		o := optionsForOutputs(t, "def evaluate(params, config, outputs, step):\n    for i in range(600 * (step < 3)): (outputs / f'{step}-{i}').touch()\n    return {}")
-		run := 1
-		o.Objects, o.RunNumber = func() bool { return true }, func() int { return run }
-		w := openWriting(t, o)
-		w.evaluateAt(1)
-		w.evaluateAt(2)
-		run = lastRun
-		if text := w.evaluateAt(int(w.program.steps)); strings.Contains(text, "objection lost-outputs") != fails {
+		if text := w.evaluateAt(last); strings.Contains(text, "objection lost-outputs") || !strings.Contains(text, "the oldest outputs are removed") {
 			t.Errorf("run %d: %s", lastRun, text)
 		}
 	}

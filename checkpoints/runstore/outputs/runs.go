@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader/internal/object"
 )
@@ -37,10 +36,6 @@ type mark struct {
 // marks is the content of RunsName. Later versions may add fields.
 type marks struct {
 	Files map[string]mark `json:"files"`
-	// Displaced has the outputs of the run DisplacedOf that Trim has removed, and that the run has
-	// not written again. More than MaxFiles can never all return, so it has at most one more.
-	Displaced   []string `json:"displaced,omitempty"`
-	DisplacedOf int      `json:"displaced_of,omitempty"`
 }
 
 func readMarks(ctx context.Context, store object.Store) (marks, error) {
@@ -111,7 +106,6 @@ func (u *Update) Finish(ctx context.Context, sizes map[string]int64, removed []s
 	for _, m := range u.marks.Files {
 		last = max(last, m.Serial)
 	}
-	u.recordDisplaced(sizes, removed)
 	for name, size := range sizes {
 		u.marks.Files[name] = mark{Run: u.run, Size: size, Serial: last + 1}
 	}
@@ -119,29 +113,6 @@ func (u *Update) Finish(ctx context.Context, sizes map[string]int64, removed []s
 		delete(u.marks.Files, name)
 	}
 	return u.save(ctx)
-}
-
-// recordDisplaced must precede the changes to the marks of these files.
-func (u *Update) recordDisplaced(written map[string]int64, removed []string) {
-	m := &u.marks
-	if m.DisplacedOf != u.run {
-		m.Displaced, m.DisplacedOf = nil, 0
-	}
-	m.Displaced = slices.DeleteFunc(m.Displaced, func(name string) bool { _, found := written[name]; return found })
-	for _, name := range removed {
-		if u.IsOfRun(name) && len(m.Displaced) <= MaxFiles {
-			m.Displaced, m.DisplacedOf = append(m.Displaced, name), u.run
-		}
-	}
-}
-
-// HasDisplaced reports whether the store lacks outputs of a run because newer ones needed the room.
-func HasDisplaced(ctx context.Context, store object.Store, run int) (bool, error) {
-	m, err := readMarks(ctx, store)
-	if errors.Is(err, object.ErrCorrupt) || errors.Is(err, object.ErrDenied) {
-		return false, nil // as for BeginUpdate, the record is optional
-	}
-	return m.DisplacedOf == run && len(m.Displaced) > 0, err
 }
 
 func (u *Update) save(ctx context.Context) error {
