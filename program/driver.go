@@ -160,6 +160,9 @@ type Result struct {
 	Scores  []float64         `json:"scores,omitempty"`  // of those
 	Kept    []ringleader.Step `json:"kept,omitempty"`    // by how.checkpoint.keep_every
 	Outputs string            `json:"outputs,omitempty"` // a folder: see FetchHookFiles
+	// Numbers has what the evaluation of each of Best has returned. A step's own state lacks that
+	// if its trainer validates between the accumulated batches of the next one.
+	Numbers []map[string]float64 `json:"numbers,omitempty"`
 
 	Load func(ringleader.Step) (*checkpoints.State, error) `json:"-"`
 }

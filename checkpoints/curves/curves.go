@@ -9,6 +9,7 @@
 package curves
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -70,7 +71,22 @@ func NameEvaluated(number string) string {
 	if IsScore(number) {
 		return number
 	}
-	return "evaluated " + number
+	return evaluatedPrefix + number
+}
+
+const evaluatedPrefix = "evaluated "
+
+// FindEvaluated returns the finite numbers that the evaluation of a step has returned, by name.
+func FindEvaluated(all []Series, step ringleader.Step) map[string]float64 {
+	numbers := map[string]float64{}
+	for _, s := range all {
+		number, isRenamed := strings.CutPrefix(s.Name, evaluatedPrefix)
+		i, found := slices.BinarySearch(s.Steps, step)
+		if found && (isRenamed || isEvaluated(s.Name)) && !math.IsNaN(s.Values[i]) && !math.IsInf(s.Values[i], 0) {
+			numbers[number] = s.Values[i]
+		}
+	}
+	return numbers
 }
 
 // Entry has the values of several curves at one step.

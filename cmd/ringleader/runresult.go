@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
@@ -76,9 +77,12 @@ func (r *runFlags) addSteps(cmd *cobra.Command, run *open.Run, result *program.R
 	if printNotes(cmd.ErrOrStderr(), notes); err != nil {
 		return err
 	}
+	// ListBest has reported any damage to the curves that matters for the choice.
+	series, _ := curves.ReadRun(cmd.Context(), run.Store, run.Number)
 	for _, f := range ranked[:min(len(ranked), max(1, r.local.Job.CountBest()))] {
 		result.Best = append(result.Best, f.Step)
 		urls[f.Step] = open.JoinURL(run.Store.URL(), f.Dir)
+		result.Numbers = append(result.Numbers, curves.FindEvaluated(series, f.Step))
 		// JSON has no infinity.
 		result.Scores = append(result.Scores, max(-math.MaxFloat64, min(f.Value, math.MaxFloat64)))
 	}

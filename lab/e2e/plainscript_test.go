@@ -36,6 +36,9 @@ func TestScriptKeepsTheBestOfUnevenValidations(t *testing.T) {
 	for name, settings := range map[string]string{
 		"a quarter":    `{"goal": 0.5, "val_check_interval": 0.25}`,
 		"accumulation": `{"goal": 0.28, "val_check_interval": 3, "accumulate_grad_batches": 2}`,
+		"other savers": `{"goal": 0.28, "val_check_interval": 3, "accumulate_grad_batches": 2, "others": true}`,
+		"across epochs": `{"goal": 0.16, "val_check_interval": 4, "accumulate_grad_batches": 3, "others": true,
+			"check_val_every_n_epoch": null}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			notes := compareWithPython(t, "testdata/lightning_best.py", settings)

@@ -12,6 +12,7 @@ from torch.utils.data import DataLoader
 
 out, settings = Path(sys.argv[1]), json.loads(sys.argv[2])
 goal, shrinking = settings.pop("goal"), settings.pop("shrinks_in", "")
+has_others = settings.pop("others", False)
 
 
 class Level(lightning.LightningModule):
@@ -26,6 +27,7 @@ class Level(lightning.LightningModule):
 
     def validation_step(self, batch: torch.Tensor) -> None:
         self.log("miss", (self.level - goal).abs().mean())
+        self.log("other", (self.level - 0.15).abs().mean())
 
     def configure_optimizers(self) -> Any:
         return torch.optim.SGD(self.parameters(), lr=0.02)
@@ -34,9 +36,16 @@ class Level(lightning.LightningModule):
 for hook in shrinking.split():
     setattr(Level, hook, lambda self: self.level.data.mul_(0.9))
 
-model, saver = Level(), ModelCheckpoint(out / "best", monitor="miss", save_top_k=2)
+NAME = "{epoch}-{step}-{miss:.3f}-{other:.3f}"
+model = Level()
+saver = ModelCheckpoint(out / "best", NAME if has_others else None, monitor="miss", save_top_k=2)
+others = [
+    ModelCheckpoint(out / "others", "second-" + NAME, monitor="other", save_top_k=2),
+    ModelCheckpoint(out / "others", "all-" + NAME, save_top_k=-1),
+]
+savers: list[lightning.Callback] = [saver, *others] if has_others else [saver]
 trainer = lightning.Trainer(
-    max_epochs=3, accelerator="cpu", callbacks=saver, logger=False, **settings
+    max_epochs=3, accelerator="cpu", callbacks=savers, logger=False, **settings
 )
 loader: DataLoader[Any] = DataLoader(list(torch.ones(11)))  # type: ignore[arg-type]
 trainer.fit(model, loader, loader)
@@ -45,3 +54,5 @@ with (out / "result").open("w") as result:
     for path, score in sorted(saver.best_k_models.items()):
         level = Level.load_from_checkpoint(path).level[0]
         print(Path(path).name, f"{score:.4f} {level:.4f}", file=result)
+    for file in sorted(out.glob("others/*.ckpt")):
+        print(file.name, f"{Level.load_from_checkpoint(file).level[0]:.4f}", file=result)

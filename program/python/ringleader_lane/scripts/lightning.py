@@ -13,7 +13,7 @@ from ..trainers.lightning.adapter import LightningAdapter
 from ..trainers.lightning.checks import name_library_classes
 from ..trainers.lightning.loggercalls import list_calls, repeat_calls
 from ..trainers.lightning.saving import Schedule
-from .loading import Result, load_scored, load_state, print_note
+from .loading import Result, load_scored, load_state, print_note, read_numbers
 from .savers import Saver
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def finish_fit(
         load_progress(adapter, trainer, result, step)
         for saver in savers if not trainer.fast_dev_run else ():
             if saver in replayed:
-                replay_saver(trainer, saver.callback, step in replayed[saver], step == result.last)
+                replay_saver(adapter, trainer, saver.callback, result, step in replayed[saver])
             elif step == result.last or step in result.best:
                 save_checkpoints(adapter, trainer, saver.callback, result)
     progress = trainer.fit_loop.epoch_progress
@@ -92,24 +92,58 @@ def list_replayed(
             continue
         candidates = (*range(0, result.last, schedule.find_period())[1:], result.last)
         due = {step for step in candidates if schedule.is_due(step, result.last)}
-        if due <= stored:
+        within = {s for s in candidates[:-1] if s not in due and schedule.is_due_within(s)}
+        # The next step's checkpoint has such a validation's numbers, unless a later one follows.
+        if lost := {s for s in within if schedule.is_due(s + 1, result.last)}:
+            print_note(
+                f"{type(saver.callback).__name__} misses {len(lost)} validations, because another "
+                "one follows in the same step; make val_check_interval a multiple of "
+                "accumulate_grad_batches"
+            )
+        due |= within - lost
+        present = {s for s in due & stored if s not in within or s + 1 in stored}
+        if due == present:
             replayed[saver] = due
             continue
         print_note(
-            f"the job has kept only {len(due & stored)} of the {len(due)} steps at which "
+            f"the job has kept only {len(present)} of the {len(due)} steps at which "
             f"{type(saver.callback).__name__} would have saved or compared its monitor"
         )
         if saver.callback.save_top_k == -1:
-            replayed[saver] = due & stored | {result.last}
+            replayed[saver] = present | {result.last}
     return replayed
 
 
-def replay_saver(trainer: Any, saver: ModelCheckpoint, is_due: bool, is_last: bool) -> None:
-    values = private.read_candidates(saver, trainer)
-    if is_due and saver.monitor in (None, *values):
+def replay_saver(
+    adapter: LightningAdapter, trainer: Any, saver: ModelCheckpoint, result: Result, is_due: bool
+) -> None:
+    values, step = private.read_candidates(saver, trainer), trainer.global_step
+    if is_due and step < result.last and not Schedule(adapter, saver).is_due(step, result.last):
+        save_within(adapter, trainer, saver, read_numbers(adapter, result, step + 1))
+    elif is_due and saver.monitor in (None, *values):
         private.save_best(saver, trainer, values)
-    if is_last:
+    if step == result.last:
         private.save_last(saver, trainer, values)
+
+
+def save_within(
+    adapter: LightningAdapter, trainer: Any, saver: ModelCheckpoint, numbers: dict[str, float]
+) -> None:
+    """Saves for a validation between the accumulated batches that follow the loaded step.
+
+    The step's own state has the numbers of the validation before.
+    """
+    step = trainer.global_step
+    adapter.loop.set_progress(step)  # a new epoch may have begun
+    values = private.read_candidates(saver, trainer) | wrap_numbers(numbers)
+    if saver.monitor in (None, *values):
+        private.save_best(saver, trainer, values)
+    adapter.loop.set_progress(step, has_ended=True)
+
+
+def wrap_numbers(numbers: dict[str, float]) -> dict[str, torch.Tensor]:
+    """Leaves out the counters, which a saver has as integers."""
+    return {name: torch.tensor(x) for name, x in numbers.items() if name not in ("epoch", "step")}
 
 
 def save_checkpoints(
@@ -124,7 +158,12 @@ def save_checkpoints(
         is_due = adapter.hooks.state.find_numbers(step) is not None
         is_extra = adapter.validation_cycle and is_last
         if not adapter.find_period() and step in result.best and not is_extra:
-            values[cast(str, saver.monitor)] = torch.tensor(result.scores[result.best.index(step)])
+            rank = result.best.index(step)
+            numbers = {**result.numbers[rank], cast(str, saver.monitor): result.scores[rank]}
+            if not is_due and adapter.validation_cycle:
+                save_within(adapter, trainer, saver, numbers)
+                return
+            values |= wrap_numbers(numbers)
             is_due = True
         is_due = is_due or private.saves_after_training(saver, trainer)
     if is_due and saver.monitor in (None, *values):

@@ -22,6 +22,7 @@ class Result(NamedTuple):
     last: int  # its step
     best: Sequence[int] = ()  # the steps that it keeps for their scores, the best one first
     scores: Sequence[float] = ()  # of those
+    numbers: Sequence[dict[str, float]] = ()  # of their evaluations, as far as the curves have them
     kept: Sequence[int] = ()  # the steps that it has at multiples of how.checkpoint.keep_every
     outputs: str = ""  # a folder with the files that its hooks have written; empty: there are none
 
@@ -39,6 +40,12 @@ def load_state(adapter: Adapter, result: Result, step: int) -> None:
     Parts(adapter.parts, adapter.network).write_state(optimizer, state.tree["parts"])
     adapter.functions.step = step
     adapter.hooks.codec.write_state(state.tree["trainer"], table)
+
+
+def read_numbers(adapter: Adapter, result: Result, step: int) -> dict[str, float]:
+    """Returns the numbers of the latest validation in the updates up to a step."""
+    state = result.read_state(step)
+    return adapter.hooks.codec.read_numbers(state.tree["trainer"], TensorTable(CPU, state.tensors))
 
 
 def load_scored(adapter: Adapter) -> None:

@@ -67,6 +67,14 @@ class CheckpointCodec:
                 "trainer",
             )
 
+    def read_numbers(self, tree: dict[str, Any], table: ArrayTable) -> dict[str, float]:
+        """Returns the numbers of a checkpoint's latest validation, without loading its state."""
+        if "validated" not in tree:
+            return {}
+        encoded = self.state.make_codec(table).decode(tree["validated"])
+        validated: Any = revive_value(encoded, None, "trainer")
+        return dict(validated[1])
+
     def write_state(self, tree: dict[str, Any], table: ArrayTable) -> None:
         codec = self.state.make_codec(table)
 

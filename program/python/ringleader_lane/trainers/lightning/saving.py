@@ -36,7 +36,30 @@ class Schedule:
             return False
         if self.at_epoch_end:
             return done + 1 == self.adapter.batches.steps_per_epoch or step == last
-        return self.adapter.validates_in(step - 1)
+        return self.adapter.batches.count_rounds(step - 1) in self.list_validated(step - 1)
+
+    def is_due_within(self, step: int) -> bool:
+        """Tells whether the saver decides between the accumulated batches that follow a step.
+
+        The weights are then still those of that step.
+        """
+        if self.every_steps or self.at_epoch_end or not self.every_epochs:
+            return False
+        batches = self.adapter.batches
+        if (step // batches.steps_per_epoch + 1) % self.every_epochs:
+            return False
+        return any(done < batches.count_rounds(step) for done in self.list_validated(step))
+
+    def list_validated(self, step: int) -> list[int]:
+        """Returns after how many of its rounds the update of a step validates."""
+        trainer, batches = self.adapter.trainer, self.adapter.batches
+        if not self.adapter.validates_in(step):
+            return []
+        first = batches.find_first(step)
+        if not trainer.check_val_every_n_epoch:  # the count of batches continues across epochs
+            first += step // batches.steps_per_epoch * batches.count_epoch_rounds()
+        rounds = range(1, batches.count_rounds(step) + 1)
+        return [done for done in rounds if (first + done) % trainer.val_check_batch == 0]
 
     def find_period(self) -> int:
         """Returns a number that divides each step that is due, apart from the last one."""
