@@ -87,3 +87,34 @@ func TestScriptWithinAutocast(t *testing.T) {
 	mustRun(t, append(r.flags, "--set", "what.program.waive=[outer-autocast]", file, r.out, "32-true")...)
 	r.checkResult(t, "torch.float32")
 }
+
+// TestDerivedJobFollowsTheTrainersDevices: without --nproc, only the Trainer has the number of
+// processes by which a hook divides its batch size.
+func TestDerivedJobFollowsTheTrainersDevices(t *testing.T) {
+	needAllScripts(t)
+	file := filepath.Join(t.TempDir(), "train.py")
+	noError(t, os.WriteFile(file, []byte(`import torch
+from lightning.pytorch import LightningModule, Trainer
+from lightning.pytorch.strategies import ParallelStrategy
+
+class Model(LightningModule):
+    def __init__(self):
+        super().__init__()
+        self.layer = torch.nn.Linear(1, 1)
+    def train_dataloader(self):
+        size = 6
+        if isinstance(self.trainer.strategy, ParallelStrategy):
+            size //= self.trainer.strategy.num_processes
+        return torch.utils.data.DataLoader(torch.ones(48, 1), size)
+    def training_step(self, batch):
+        return self.layer(batch).square().mean()
+    def configure_optimizers(self):
+        return torch.optim.SGD(self.parameters(), 0.1)
+
+Trainer(max_steps=2, devices=2, logger=False, enable_checkpointing=False, accelerator="cpu").fit(Model())
+`), 0o644))
+	job, stderr, err := runProgram(t, "job", "init", file, "--from-trainer", "--set", "how.python="+pythontest.Torch(t))
+	if err != nil || !strings.Contains(job, "examples_per_shard: 3") {
+		t.Errorf("%v\n%s%s", err, job, stderr)
+	}
+}

@@ -8,6 +8,7 @@ from ..core.messages import Plan
 from ..trainers.adapter import Adapter
 from ..trainers.lightning.checks import count_devices
 from ..trainers.orders import name_order
+from ..usercode.world import World
 from .opening import choose_adapter
 
 
@@ -16,6 +17,8 @@ def open_derived(
 ) -> Adapter:
     """Returns an adapter whose plan is that of the trainer. With nproc 0 the trainer decides."""
     processes = nproc or (count_devices(parts[-1]) if isinstance(parts[-1], dict) else 1)
+    if processes > 1:  # the hooks that make the loaders must get the same answers as in the job
+        World.size = processes
     plan = Plan(
         nproc=processes,
         waive=waive,
