@@ -121,12 +121,13 @@ func installVersion12(t *testing.T, dir string) string {
 
 func TestCUDAUnfitLibraryIsPassedOver(t *testing.T) {
 	emulate(t, "capability=7.5,shared="+t.TempDir()) // so that the library keeps its context
-	const breakContext = `int cuModuleLoad(), cuModuleGetFunction(), cuLaunchKernel(); char *getenv(const char *);
+	const breakContext = `int cuModuleLoad(void **, const char *), cuModuleGetFunction(void **, void *, const char *);
+int cuLaunchKernel(void *, int, int, int, int, int, int, int, void *, void **, void **); char *getenv(const char *);
 int cublasLtMatmul() {
   void *module, *kernel; long bad = 8; void *arguments[] = {&bad, &bad, &bad, &bad};
   cuModuleLoad(&module, getenv("RINGLEADER_PLANTED"));
   cuModuleGetFunction(&kernel, module, "scale");
-  cuLaunchKernel(kernel, 1, 1, 1, 32, 1, 1, 0, 0L, arguments, 0L);
+  cuLaunchKernel(kernel, 1, 1, 1, 32, 1, 1, 0, nullptr, arguments, nullptr);
   return 0;
 }`
 	const taken = "(libcublasLt.so.13), although no cuBLASLt passes"
