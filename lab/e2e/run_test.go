@@ -285,7 +285,9 @@ func TestScriptWithHabitsOfAGPU(t *testing.T) {
 	needAllScripts(t)
 	device := strictdevice.Open(t)
 	r := newScriptRun(t, device.Python)
-	_, said, err := runProgramWith(t, append(device.Environment, "CUDA_VISIBLE_DEVICES=MIG-a,MIG-b"), append(r.flags, "testdata/gpu_script.py", r.out)...)
+	// For a GPU, transformers would download kernels that the strict device cannot run.
+	environment := append(device.Environment, "CUDA_VISIBLE_DEVICES=MIG-a,MIG-b", "USE_HUB_KERNELS=0")
+	_, said, err := runProgramWith(t, environment, append(r.flags, "testdata/gpu_script.py", r.out)...)
 	if notes := []string{"torch.autocast", "uncompiled", "lr_find", "sanity check"}; err != nil || !containsAll(said, notes) {
 		t.Fatalf("%v, want notes about %q:\n%s", err, notes, said)
 	}
