@@ -260,8 +260,8 @@ func (c *outputCall) listNotes() []string {
 // and the outputs of an earlier run in the store are there to be replaced.
 func (c *outputCall) listObjections() []objection.Objection {
 	reasons := c.explainDropped(func(reason error) bool { return reason != errNotRegular && reason != errFailed })
-	// The files of hooks are a part of the state. Those of an earlier evaluation are not: a fast
-	// gang skips evaluations, so their number must not decide whether a job succeeds.
+	// Only the hooks' files count here, because they are part of the state. A fast gang skips
+	// evaluations, so the number of their files must not decide whether a job succeeds.
 	if c.hasLostOlder && c.isShared {
 		reasons = append(reasons, "the run's oldest outputs have been removed: "+errOutputLimit.Error())
 	}

@@ -38,7 +38,7 @@ type openedStream struct {
 	places  []int         // of the record's parts in the listing
 	changed map[int]int64 // by part: its size, if it is not that of the record
 	notes   []string
-	// objections count only where the job is opened, like those of the preflight.
+	// objections count only where the job is opened, like the preflight's.
 	objections []objection.Objection
 	// isPlain says that the record follows from the listing, so that a worker can make it again.
 	isPlain bool

@@ -72,7 +72,8 @@ func (r *runFlags) addSteps(cmd *cobra.Command, run *open.Run, result *program.R
 	// The evaluation at how.stop_at gives no score. The last checkpoint records the best of any
 	// earlier validations, so a lack of scores does not mean that they were lost.
 	if errors.Is(err, runstore.ErrNoScores) && r.local.Job.How.StopAt == int64(result.Last) {
-		notes, err = []string{"how.stop_at has ended the job before its first validation, so the job has no best checkpoint"}, nil
+		notes = []string{"how.stop_at has ended the job before its first validation, so the job has no best checkpoint"}
+		err = nil
 	}
 	if printNotes(cmd.ErrOrStderr(), notes); err != nil {
 		return err
