@@ -21,6 +21,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/valkeytest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -28,7 +29,7 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(valkeytest.Lingering{M: m}) }
 
 func noError(t *testing.T, err error) {
 	t.Helper()

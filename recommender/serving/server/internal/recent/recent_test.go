@@ -17,7 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/valkeytest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(valkeytest.Lingering{M: m}) }
 
 var start = time.Date(2025, 3, 1, 0, 0, 0, 0, time.UTC)
 
