@@ -89,6 +89,7 @@ func TestReleasedBits(t *testing.T) {
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
+			old.writeFile("job.yaml", dropWaiver(old.readFile("job.yaml")))
 			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
 		})
 	}

@@ -3,8 +3,11 @@ package releases
 import (
 	"encoding/json"
 	"math"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -22,6 +25,9 @@ func TestOldRankersReadConvertedDataSets(t *testing.T) {
 			t.Parallel()
 			release := map[string]string{"version 2": "8826288f", "version 4": "d5c13a5f"}[c.name]
 			s := newSite(t, buildToday(t), unpack(t, release), pythontest.NumPy(t)).enterFolder(c.folder)
+			if c.name == "version 2" {
+				s.dropLateActions(c.data)
+			}
 			s.runCommand("data add " + c.data + " --out converted")
 			s.runCommand("data add converted --out later")
 			s.runCommand("data check later")
@@ -33,6 +39,24 @@ func TestOldRankersReadConvertedDataSets(t *testing.T) {
 			s.runCommand("evaluate started --data later")
 		})
 	}
+}
+
+// dropLateActions removes the actions on items outside the catalogue. In version 2 a ranker cannot
+// see them, and data add would put them into the users' histories.
+func (s *site) dropLateActions(data string) {
+	file := data + "/dataset.json"
+	var meta map[string]json.RawMessage
+	noError(s.T, json.Unmarshal([]byte(s.readFile(file)), &meta))
+	var growth dataset.Growth
+	noError(s.T, json.Unmarshal(meta["growth"], &growth))
+	growth.LateActions = 0
+	growth.Files = slices.DeleteFunc(growth.Files, func(f dataset.File) bool { return strings.HasPrefix(f.Name, "growth/late/") })
+	var err error
+	meta["growth"], err = json.Marshal(growth)
+	noError(s.T, err)
+	text, err := json.Marshal(meta)
+	noError(s.T, err)
+	s.writeFile(file, string(text))
 }
 
 func (s *site) evaluateRanker(ranker, data string) (impressions int, logLoss float64) {
