@@ -98,8 +98,12 @@ func ObjectToForkOrder(ctx context.Context, source, fork job.What, step ringlead
 		return object(fmt.Sprintf("set what.epochs to %d for one more pass over the examples", int64(trained)+1),
 			"what.epochs is %d and the source has trained %.4g, so the fork has no epoch left", fork.Epochs, trained)
 	case fork.Epochs > 0 && f.before != f.after:
-		steps := float64(step) + math.Round((float64(fork.Epochs)-trained)*float64(f.after))
-		return object(fmt.Sprintf("%s, and a length of %.0f steps trains for as long as they take", startFrom, steps),
+		remedy := startFrom
+		if !f.isOrdered() || !f.drawsOthers(ctx) { // or else a length in steps gets an objection too
+			steps := float64(step) + math.Round((float64(fork.Epochs)-trained)*float64(f.after))
+			remedy += fmt.Sprintf(", and a length of %.0f steps trains for as long as they take", steps)
+		}
+		return object(remedy,
 			"an epoch has %d steps instead of %d, so the fork would count its source's %.4g epochs as %.4g, and train %.4g more",
 			f.after, f.before, trained, float64(step)/float64(f.after), max(0, float64(f.now.Steps()-step))/float64(f.after))
 	case step >= f.now.Steps():

@@ -69,6 +69,16 @@ func TestForksMakeWholePasses(t *testing.T) {
 	}
 }
 
+// A length in steps would only get the next objection.
+func TestOrderedForksGetNoAdviceThatFails(t *testing.T) {
+	for both, isAdvised := range map[string]bool{"": true, "what.program.shuffle=none ": false} {
+		found := ObjectToForkOrder(t.Context(), describeEpochs(t, both), describeEpochs(t, both+"what.program.examples=192"), 16)
+		if len(found) != 1 || strings.Contains(found[0].Remedy, "a length of") != isAdvised {
+			t.Errorf("%q: %v", both, found)
+		}
+	}
+}
+
 // TestObjectionsToForks has forks that begin no new epoch.
 func TestObjectionsToForks(t *testing.T) {
 	describe := func(assignments string) job.What { return describeEpochs(t, assignments) }

@@ -75,7 +75,8 @@ func (o Opener) ExportProgram(ctx context.Context, c *Checkpoint, dir string) (e
 	case !p.Exports:
 		err = fmt.Errorf("%s had no function export when it was trained; want --out for the weights", file)
 	case p.Fingerprint != w.DataDigest:
-		err = fmt.Errorf("%s: examples, first parameters or constants differ from those of the training; want the same files, or their new place with --set", file)
+		err = fmt.Errorf("%s: examples, first parameters or constants differ from those of the training; "+
+			"want the same files, their new place with --set, or --out for the weights alone, which needs no data", file)
 	default:
 		err = p.Export(ctx, c.State, dir)
 	}

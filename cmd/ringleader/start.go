@@ -29,6 +29,17 @@ func appendStart(set *[]string, place string) (err error) {
 	return err
 }
 
+// assignStart is appendStart for a local run, which may have no --start-from.
+func (l *localFlags) assignStart(set *[]string) error {
+	if l.start == "" {
+		return nil
+	}
+	if err := appendStart(set, l.start); err != nil {
+		return exitcode.With(exitcode.Usage, fmt.Errorf("--start-from: %w", err))
+	}
+	return nil
+}
+
 // allowStoredJob lets --resume take the place of a command's argument FILE.
 func allowStoredJob(cmd *cobra.Command) {
 	cli.AddProgramsFlag(cmd, &opener)

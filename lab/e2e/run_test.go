@@ -80,6 +80,28 @@ func TestRunScript(t *testing.T) {
 	expectFailure(t, exitcode.Input, "other arguments", r.lightning("--epochs", "5")...)
 }
 
+// TestRunStartsFromAnotherRun: the second run adds its 3 steps to the 12 of the first.
+func TestRunStartsFromAnotherRun(t *testing.T) {
+	sample.Mark(t)
+	t.Parallel()
+	python, flags := pythontest.Torch(t), []string{"--nproc", "2", "--workers", "1"}
+	first := newScriptRun(t, python, flags...)
+	if _, said, err := runProgram(t, first.lightning()...); err != nil || strings.Contains(said, "will be deleted") {
+		t.Fatalf("%v, want no warning about the logger's new folder:\n%s", err, said)
+	}
+	next := newScriptRun(t, python, append(flags, "--start-from", first.dir)...)
+	mustRun(t, next.lightning("--epochs", "1")...)
+	want := "1e3 3 1 True " + levelAfter(15) + " " + levelAfter(15) + "\n"
+	next.checkResult(t, want)
+
+	// A run that has begun no longer needs its source.
+	noError(t, os.RemoveAll(first.dir))
+	noError(t, os.Remove(filepath.Join(next.out, "result")))
+	mustRun(t, next.lightning("--epochs", "1")...)
+	next.checkResult(t, want)
+	expectFailure(t, exitcode.Usage, "raise --nproc", newScriptRun(t, python, "--workers", "2").lightning()...)
+}
+
 func TestRunRefusesOtherScripts(t *testing.T) {
 	sample.Mark(t)
 	t.Parallel()

@@ -49,6 +49,9 @@ def finish_fit(
     own, module = adapter.trainer, adapter.network
     called = own.callbacks
     attach_module(adapter, trainer)
+    # As in fit, each logger opens its folder before a checkpoint is written there.
+    for logger in trainer.loggers:
+        getattr(logger, "experiment", None)
     others = [callback for callback in trainer.callbacks if callback not in called]
     kind = adapter.library.callbacks.ModelCheckpoint
     for callback in others:
