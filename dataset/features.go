@@ -50,6 +50,10 @@ type CategoryFeature struct {
 // MaxFeatures is the largest number of numbers, and of categories.
 const MaxFeatures = 1000
 
+// LeastOfRow is the number of training impressions that a value of a category, or a position, needs
+// for a row of its own. With fewer, a row is learned by heart.
+const LeastOfRow = 200
+
 // CountFeatures returns how many numbers and categories an impression has.
 func (e *FeatureEncoding) CountFeatures() (numbers, categories int) {
 	if e == nil {
@@ -78,6 +82,32 @@ func (e *FeatureEncoding) ListNames() (names []string) {
 		names = append(names, f.Name)
 	}
 	return names
+}
+
+// DescribeBlindness names the features from which a ranker can learn nothing, or returns "".
+func (e *FeatureEncoding) DescribeBlindness() string {
+	if e == nil {
+		return ""
+	}
+	var causes []string
+	for _, f := range e.Numbers {
+		switch len(f.Edges) {
+		case 0:
+			causes = append(causes, f.Name+" has no value")
+		case 1:
+			causes = append(causes, fmt.Sprintf("%s has only the value %g", f.Name, f.Edges[0]))
+		}
+	}
+	for _, f := range e.Categories {
+		if !slices.ContainsFunc(f.Values, func(value string) bool { return value != "" }) {
+			causes = append(causes, fmt.Sprintf("no value of %s occurs %d times", f.Name, LeastOfRow))
+		}
+	}
+	if len(causes) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the ranker cannot tell the values of some columns apart, because in the training impressions %.2000s; "+
+		"for a new column, --rank-cut must be after its first day", strings.Join(causes, ", "))
 }
 
 // CountRamps returns how many values WriteRamps writes for an impression.

@@ -116,6 +116,11 @@ func (e *rankerEvaluation) compare(ctx context.Context) (*ranking.Report, error)
 	} else if e.model.findRankerCut() > e.meta.Ranking.CutMS {
 		report.Notes = append(report.Notes, "the ranker was trained on impressions after this data set's --rank-cut, so its figures are too high")
 	}
+	if in := e.model.ranker; in != nil && in.Encoding != nil {
+		if blind := in.Encoding.Features.DescribeBlindness(); blind != "" {
+			report.Notes = append(report.Notes, blind)
+		}
+	}
 	for _, leak := range e.meta.ListLeaks() {
 		report.Notes = append(report.Notes, leak.Reason)
 	}

@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -285,7 +284,7 @@ func (r *featureReader) appendRow(numbers []float32, rows []int32, values []driv
 	return numbers, rows
 }
 
-// describeFeatures tells how the ranker reads the features, and which ones it cannot use.
+// describeFeatures tells how the ranker reads the features.
 func (db *database) describeFeatures(o *Options, r *dataset.Ranking) {
 	if name := r.Archive.Position; name != "" {
 		db.decide(o, "position", "the column %s is the place on the page; the ranker learns its effect, and sorts without it", name)
@@ -294,29 +293,13 @@ func (db *database) describeFeatures(o *Options, r *dataset.Ranking) {
 	if e == nil {
 		return
 	}
-	var listed, useless []string
+	var listed []string
 	for _, f := range e.ListFeatures() {
 		if !f.InImpressions {
 			listed = append(listed, f.Name)
 		}
 	}
-	for _, f := range e.Numbers {
-		switch len(f.Edges) {
-		case 0:
-			useless = append(useless, f.Name+" has no value")
-		case 1:
-			useless = append(useless, fmt.Sprintf("%s has only the value %g", f.Name, f.Edges[0]))
-		}
-	}
-	for _, f := range e.Categories {
-		if int(f.Commonest) == len(f.Values) && !slices.ContainsFunc(f.Values, func(value string) bool { return value != "" }) {
-			useless = append(useless, fmt.Sprintf("no value of %s occurs %d times", f.Name, impressions.LeastOfRow))
-		}
-	}
 	rows := e.RowOffsets()
 	db.decide(o, "features", "%d numbers; %d categories with %d rows together; from the table of items: %.1000s",
 		len(e.Numbers), len(e.Categories), rows[len(rows)-1], cmp.Or(strings.Join(listed, ", "), "none"))
-	if len(useless) > 0 {
-		db.decide(o, "features", "the ranker cannot tell the values of some columns apart, because in the training impressions %.2000s", strings.Join(useless, ", "))
-	}
 }

@@ -253,6 +253,9 @@ func (g *growth) writeUsers(
 	}
 	added = m.SortUsers(added)
 	var rows []row
+	old := g.old.Meta()
+	weekMS := max(old.LastMS-7*dayMS+1, old.FirstMS)
+	ofWeek := 0
 	err := g.eachKeptUser(ctx, func(s dataset.Sequence) error {
 		for ; len(added) > 0 && m.CompareUsers(added[0].ID, s.ID) < 0; added = added[1:] {
 			if err := write(added[0], 0); err != nil {
@@ -262,6 +265,7 @@ func (g *growth) writeUsers(
 		read++
 		progress.Report(ctx, "merging: users", read, g.old.Users())
 		had := len(s.Item)
+		ofWeek += had - s.Past(weekMS)
 		if len(added) > 0 && added[0].ID == s.ID {
 			rows = appendRows(appendRows(rows[:0], &s), &added[0])
 			s, added = sortRows(s.ID, rows, m), added[1:]
@@ -274,6 +278,9 @@ func (g *growth) writeUsers(
 	if err == nil {
 		g.say("actions", "%d added, with those on items that were outside the catalogue; %d dropped by the option keep-days",
 			g.added, g.dropped)
+		if days := float64(old.LastMS-weekMS+1) / dayMS; g.added > 0 && days >= 1 {
+			g.say("traffic", "the %.2g days before these had %.0f actions a day", days, float64(ofWeek)/days)
+		}
 		g.say("users", "%d, before: %d", users, g.old.Users())
 	}
 	return err

@@ -260,6 +260,9 @@ func (w *rankingWriter) report(s *impressions.Outcome) {
 	if slices.ContainsFunc(w.table.features, func(f feature) bool { return !f.isFixed }) {
 		w.db.describeFeatures(w.o, r)
 	}
+	if blind := r.Features.DescribeBlindness(); blind != "" {
+		say("warning", "%s", blind)
+	}
 	w.warnAboutLabels(s)
 	for _, v := range r.Users {
 		if v.Absent {

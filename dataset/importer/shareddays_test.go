@@ -93,6 +93,21 @@ func TestANewColumnIsMissingOnEarlierDays(t *testing.T) {
 	}
 }
 
+func TestEachAdditionWarnsOfAColumnThatTheTrainingLacks(t *testing.T) {
+	t.Parallel()
+	s := importFirstDays(t)
+	options := importer.Options{Numbers: []string{"stock"}, Categories: []string{"shelf"}, RankCut: pagelog.Date(7)}
+	for day := 8; day < 10; day++ {
+		rows := pagelog.SelectDays(pageRows, day, day+1)
+		shown := strings.Replace(strings.ReplaceAll(pagelog.FormatImpressions(rows), "\n", ",7,top\n"), ",7,top\n", ",stock,shelf\n", 1)
+		options.Requests = pagelog.Write(t, "shown.csv", shown)
+		s = s.mustAddPages(t, rows, importer.AddOptions{Options: options})
+		s.expectNote(t, "stock has no value")
+		s.expectNote(t, "no value of shelf occurs")
+		options.Numbers, options.Categories = nil, nil
+	}
+}
+
 func TestLongRequestsAreSplit(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()

@@ -24,10 +24,7 @@ type summary struct {
 }
 
 const (
-	// LeastOfRow is the number of training impressions that a value of a category, or a position,
-	// needs for a row of its own. With fewer, a row is learned by heart.
-	LeastOfRow = 200
-	mostRows   = 1<<16 - 1 // of a category, without that of the other values
+	mostRows = 1<<16 - 1 // of a category, without that of the other values
 	// A summary treats greater positions as this one.
 	lastPosition = 1000
 )
@@ -188,7 +185,7 @@ func (f *encodingFit) fitRanking(r *dataset.Ranking) {
 // all impressions.
 func fitCategory(named dataset.Feature, counts map[string]int64, all int64) (f dataset.CategoryFeature, others int64) {
 	f, others = dataset.CategoryFeature{Feature: named, Values: []string{}}, all
-	maps.DeleteFunc(counts, func(_ string, n int64) bool { return n < LeastOfRow })
+	maps.DeleteFunc(counts, func(_ string, n int64) bool { return n < dataset.LeastOfRow })
 	values := sortByCount(counts)
 	for _, value := range values[:min(len(values), mostRows)] {
 		f.Values = append(f.Values, value)
@@ -215,7 +212,7 @@ func (f *encodingFit) fitPositions(name string, rates []float64) *dataset.Positi
 	var rows []labelCounts
 	var points []weighted
 	for _, place := range slices.Sorted(maps.Keys(t.Positions)) {
-		if len(rows) == 0 || rows[len(rows)-1][0] >= LeastOfRow {
+		if len(rows) == 0 || rows[len(rows)-1][0] >= dataset.LeastOfRow {
 			e.Places, rows = append(e.Places, place), append(rows, make(labelCounts, len(t.Counts)))
 		}
 		rows[len(rows)-1].addCounts(t.Positions[place], 1)
@@ -225,7 +222,7 @@ func (f *encodingFit) fitPositions(name string, rates []float64) *dataset.Positi
 	e.Median = e.FindRow(findQuantiles(points, 2)[0])
 	for _, counts := range append(rows, missing) {
 		for l, average := range rates {
-			rate := (float64(counts[1+l]) + float64(LeastOfRow/2*average)) / float64(counts.countKnown(l)+LeastOfRow/2)
+			rate := (float64(counts[1+l]) + float64(dataset.LeastOfRow/2*average)) / float64(counts.countKnown(l)+dataset.LeastOfRow/2)
 			e.Biases = append(e.Biases, float32(Logit(rate)-Logit(average)))
 		}
 	}
