@@ -25,12 +25,13 @@ func TestStreamThroughFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, optimizer := range map[string]string{
-		"built-in": "{name: sgd, lr: 1, momentum: 0, schedule: constant, warmup: 0, clip: 0}", "own": "{name: program}",
+	for name, c := range map[string]struct{ optimizer, waivers string }{
+		"built-in": {"{name: sgd, lr: 1, momentum: 0, schedule: constant, warmup: 0, clip: 0}", "unused-optimizer"},
+		"own":      {"{name: program}", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := filepath.Join(t.TempDir(), "job.yaml")
-			spec := "what: {program: {file: train.py, stream: true, shuffle_block: 11}, optimizer: " + optimizer +
+			spec := "what: {program: {file: train.py, stream: true, shuffle_block: 11, waive: [" + c.waivers + "]}, optimizer: " + c.optimizer +
 				", shards: 4, examples_per_shard: 4, steps: 45}\nhow: {python: " + pythontest.NumPy(t) +
 				", checkpoint: {every: 5}, verify: {every: 4}, deadlines: {hang: 20s}}\n"
 			for path, text := range map[string]string{job: spec, filepath.Dir(job) + "/train.py": string(source) + "SIZES = [30] * 8\n"} {
