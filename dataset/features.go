@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/bitset"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -84,22 +85,28 @@ func (e *FeatureEncoding) ListNames() (names []string) {
 	return names
 }
 
-// DescribeBlindness names the features from which a ranker can learn nothing, or returns "".
-func (e *FeatureEncoding) DescribeBlindness() string {
+// DescribeBlindness names the features that were the same in all training impressions, as a ranker
+// sees them, or returns "". Being missing counts as a value. trained may be nil.
+func (e *FeatureEncoding) DescribeBlindness(trained *Coverage) string {
 	if e == nil {
 		return ""
 	}
 	var causes []string
-	for _, f := range e.Numbers {
-		switch len(f.Edges) {
-		case 0:
+	for k, f := range e.Numbers {
+		if len(f.Edges) == 0 {
 			causes = append(causes, f.Name+" has no value")
-		case 1:
+		} else if len(f.Edges) == 1 && trained != nil && !bitset.Set(trained.Missing).Has(int32(k)) {
 			causes = append(causes, fmt.Sprintf("%s has only the value %g", f.Name, f.Edges[0]))
 		}
 	}
-	for _, f := range e.Categories {
-		if !slices.ContainsFunc(f.Values, func(value string) bool { return value != "" }) {
+	offsets := e.RowOffsets()
+	for k, f := range e.Categories {
+		if trained == nil || trained.countRows(offsets[k], offsets[k+1]) > 1 {
+			continue
+		}
+		if slices.ContainsFunc(f.Values, func(value string) bool { return value != "" }) {
+			causes = append(causes, f.Name+" has only one value")
+		} else {
 			causes = append(causes, fmt.Sprintf("no value of %s occurs %d times", f.Name, LeastOfRow))
 		}
 	}
@@ -108,6 +115,16 @@ func (e *FeatureEncoding) DescribeBlindness() string {
 	}
 	return fmt.Sprintf("the ranker cannot tell the values of some columns apart, because in the training impressions %.2000s; "+
 		"for a new column, --rank-cut must be after its first day", strings.Join(causes, ", "))
+}
+
+// countRows returns how many rows of the categories in a range have been trained.
+func (c *Coverage) countRows(first, end int32) (n int) {
+	for row := first; row < end; row++ {
+		if bitset.Set(c.Rows).Has(row) {
+			n++
+		}
+	}
+	return n
 }
 
 // CountRamps returns how many values WriteRamps writes for an impression.

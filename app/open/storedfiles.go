@@ -160,7 +160,7 @@ func (st Starter) offerStoredCode(ctx context.Context, refusal error, w job.What
 		return refusal
 	}
 	edited := before.ListEditedOnDisk(w.Program.File)
-	if len(edited) == 0 {
+	if len(edited) == 0 || !before.CanUndoEdits(w.Program.File) {
 		return refusal
 	}
 	command := fmt.Sprintf("--resume %s --allow-programs", c.URL)

@@ -117,7 +117,7 @@ func (e *rankerEvaluation) compare(ctx context.Context) (*ranking.Report, error)
 		report.Notes = append(report.Notes, "the ranker was trained on impressions after this data set's --rank-cut, so its figures are too high")
 	}
 	if in := e.model.ranker; in != nil && in.Encoding != nil {
-		if blind := in.Encoding.Features.DescribeBlindness(); blind != "" {
+		if blind := in.Encoding.Features.DescribeBlindness(in.Encoding.Coverage); blind != "" {
 			report.Notes = append(report.Notes, blind)
 		}
 	}

@@ -113,6 +113,8 @@ The paths in the job file are relative to the working directory, so save it ther
 				return exitcode.With(exitcode.Usage, errors.New("--project: want the PROGRAM too, as in: ringleader job init --project . train.py"))
 			} else if cmd.Flags().Changed("workers") {
 				return exitcode.With(exitcode.Usage, errors.New("--workers: want a PROGRAM; the recommender's shards also decide its negatives, so set what.shards in its file"))
+			} else if info, err := os.Stat(data); err == nil && info.Mode().IsRegular() {
+				return exitcode.With(exitcode.Input, fmt.Errorf("--data %s: is a file; want the folder that `ringleader data import` writes from it", data))
 			} else if data != "" {
 				meta, err := opener.ReadDataMeta(cmd.Context(), data)
 				if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -279,7 +280,8 @@ func (g *growth) writeUsers(
 		g.say("actions", "%d added, with those on items that were outside the catalogue; %d dropped by the option keep-days",
 			g.added, g.dropped)
 		if days := float64(old.LastMS-weekMS+1) / dayMS; g.added > 0 && days >= 1 {
-			g.say("traffic", "the %.2g days before these had %.0f actions a day", days, float64(ofWeek)/days)
+			days = math.Ceil(days) // a log of office hours ends before its last day does
+			g.say("traffic", "the %.0f days before these had %.0f actions a day", days, float64(ofWeek)/days)
 		}
 		g.say("users", "%d, before: %d", users, g.old.Users())
 	}

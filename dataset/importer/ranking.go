@@ -260,7 +260,7 @@ func (w *rankingWriter) report(s *impressions.Outcome) {
 	if slices.ContainsFunc(w.table.features, func(f feature) bool { return !f.isFixed }) {
 		w.db.describeFeatures(w.o, r)
 	}
-	if blind := r.Features.DescribeBlindness(); blind != "" {
+	if blind := r.Features.DescribeBlindness(r.Coverage); blind != "" {
 		say("warning", "%s", blind)
 	}
 	w.warnAboutLabels(s)

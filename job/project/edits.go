@@ -211,9 +211,21 @@ func (c *Copy) listMade() map[string]bool {
 
 // ListEditedOnDisk names the files that are different or missing for the program at a path.
 func (c *Copy) ListEditedOnDisk(main string) []string {
-	return c.shortenNames(slices.DeleteFunc(c.listRecorded(), func(name string) bool {
+	return c.shortenNames(c.listEditedOnDisk(main))
+}
+
+// CanUndoEdits tells whether the copy has the content of each file of ListEditedOnDisk.
+func (c *Copy) CanUndoEdits(main string) bool {
+	return !slices.ContainsFunc(c.listEditedOnDisk(main), func(name string) bool {
+		_, isStored := c.files[name]
+		return !isStored
+	})
+}
+
+func (c *Copy) listEditedOnDisk(main string) []string {
+	return slices.DeleteFunc(c.listRecorded(), func(name string) bool {
 		return c.Roles[name] == roleExamined || c.findCounterpart(name, &Index{Main: main}, hashFile) == c.hashRecorded(name)
-	}))
+	})
 }
 
 // WarnOfIgnoredEdits returns a warning if the copy hides edited or new files from a resumed run.

@@ -99,6 +99,11 @@ func TestRunStartsFromAnotherRun(t *testing.T) {
 	noError(t, os.Remove(filepath.Join(next.out, "result")))
 	mustRun(t, next.lightning("--epochs", "1")...)
 	next.checkResult(t, want)
+	next.flags = next.flags[:len(next.flags)-2]
+	mustRun(t, next.lightning("--epochs", "1")...)
+	if file := readFile(t, filepath.Join(next.dir, "job.yaml")); !strings.Contains(file, first.dir) {
+		t.Errorf("after a repetition without --start-from, the job file lacks the source:\n%s", file)
+	}
 	expectFailure(t, exitcode.Usage, "raise --nproc", newScriptRun(t, python, "--workers", "2").lightning()...)
 }
 
