@@ -163,7 +163,7 @@ func (i *Injector) WrapWorker(ctx context.Context, cfg *worker.Config) {
 	i.coordinators = cfg.Coordinators
 	cfg.Intercept = i.liar.interceptStream
 	cfg.OpenStore = i.store.wrapOpen(cfg.OpenStore)
-	cfg.OpenSource = i.gathered.wrapOpen(cfg.OpenSource)
+	cfg.OpenSource = i.memory.wrapOpen(i.gathered.wrapOpen(cfg.OpenSource))
 	i.memory.Device = cfg.Device
 	cfg.Device = &i.memory
 	cfg.Observer = &observer{cfg.Observer, i, ctx}
