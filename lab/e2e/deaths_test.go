@@ -141,6 +141,7 @@ func TestLocalLosesItsReader(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	args, run := prepareSignalling(t, nil, "--set", "what.steps=10000000", "--set", "how.checkpoint.every=0")
+	noError(t, os.WriteFile(filepath.Join(run, "..", "p.py"), []byte(signallingProgram+"\ndef update(): pass\n"), 0o644))
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	stderr, err := cmd.StderrPipe()
 	noError(t, err)
@@ -149,8 +150,8 @@ func TestLocalLosesItsReader(t *testing.T) {
 	for lines := bufio.NewScanner(stderr); lines.Scan() && !strings.Contains(lines.Text(), "  loss "); {
 		shown += lines.Text() + "\n"
 	}
-	if !strings.HasPrefix(shown, "note: ") || !strings.Contains(shown, "return the mean") {
-		t.Errorf("before the first loss, the run has shown\n%s\nwant the note about the mean first", shown)
+	if !strings.HasPrefix(shown, "note: ") || !strings.Contains(shown, "does not call update") {
+		t.Errorf("before the first loss, the run has shown\n%s\nwant the note about update first", shown)
 	}
 	noError(t, stderr.Close())
 	err = cmd.Wait()
