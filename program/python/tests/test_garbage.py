@@ -17,6 +17,7 @@ class Cycle:
 
 
 def test_promoted_objects_can_be_found_and_collected() -> None:
+    gc.unfreeze()  # what the tests of trainers have frozen would prevent the promotion
     with pause_collection():
         cycles = [Cycle() for _ in range(2 * MANY_OBJECTS)]
     assert gc.isenabled()

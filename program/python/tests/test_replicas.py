@@ -42,6 +42,8 @@ WITH_GLOO = """
 import sys, torch.distributed as dist
 dist.init_process_group("gloo", "file://" + sys.argv[1], rank=int(sys.argv[2]), world_size=2)
 print(json.dumps(call_all(lambda name, *a, **k: getattr(dist, name)(*a, **k), dist.ReduceOp)))
+dist.barrier()
+dist.destroy_process_group()  # or gloo's threads may keep the interpreter from exiting
 """
 
 
