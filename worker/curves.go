@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/curves"
+	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // beginCurves prepares to record the steps of this generation. On rank 0 it starts to store them.
@@ -34,7 +35,7 @@ func (g *generation) storeScores(ctx context.Context, step ringleader.Step, scor
 
 // annotateCheckpoint implements saver.Config.Annotate. The curves precede the manifest, so a stored
 // checkpoint has stored curves. An outage fails the attempt, which the saver repeats. If the store
-// refuses only the curves, the checkpoint is worth more than they are.
+// keeps failing only for the curves, the checkpoint is worth more than they are.
 func (g *generation) annotateCheckpoint(ctx context.Context, store checkpoints.Store, dir string, final bool) error {
 	if err := g.writeOrigin(ctx, store, dir, final); err != nil {
 		return err
@@ -42,7 +43,7 @@ func (g *generation) annotateCheckpoint(ctx context.Context, store checkpoints.S
 	step, _ := checkpoints.StepOfDir(dir)
 	err := g.agent.curves.StoreUpTo(ctx, ringleader.JobID(g.assign.JobId), g.makeCurvesTarget(step))
 	if errors.Is(err, checkpoints.ErrUnavailable) {
-		return fmt.Errorf("store curves: %w", err)
+		return fmt.Errorf("store curves: %w (%w)", err, saver.ErrDispensable)
 	} else if err != nil {
 		g.agent.cfg.Log.Warn("a checkpoint is stored without its curves", "job", g.assign.JobId, "step", step, "error", err)
 	}

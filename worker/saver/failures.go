@@ -104,6 +104,10 @@ func (s *Saver) awaitWork(result <-chan error) error {
 	return fmt.Errorf("store %s: %w: %w within how.deadlines.store (%v)", s.cfg.Store.URL, checkpoints.ErrUnavailable, errStuck, s.cfg.Store.Limit)
 }
 
+// ErrDispensable marks an error of Config.Annotate that is worth further attempts, but not the loss
+// of the checkpoint.
+var ErrDispensable = errors.New("the checkpoint does not depend on this")
+
 var errStuck = errors.New("a call does not return")
 
 // Advances tells whether a checkpoint is under way that has neither failed nor stalled.

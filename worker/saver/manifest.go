@@ -108,7 +108,9 @@ func (s *Saver) sealFiles(cp *checkpoint, parts []*checkpoints.Part, reported []
 	}
 	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.step, cp.digest, slices.Clone(reported)
 	manifest.Volatile.Time = time.Now().UTC()
+	attempt := 0
 	return s.retryOperation(cp.ctx, cp, mayYield, func(ctx context.Context, store checkpoints.Store) (err error) {
+		attempt++
 		if s.cfg.Complete != nil {
 			s.completing.Add(1)
 			err = s.cfg.Complete(ctx, store)
@@ -121,6 +123,10 @@ func (s *Saver) sealFiles(cp *checkpoint, parts []*checkpoints.Part, reported []
 		if err == nil && s.cfg.Annotate != nil {
 			cp.names = append(cp.names, checkpoints.OriginName)
 			err = s.cfg.Annotate(ctx, store, cp.dir, cp.kind == Final)
+		}
+		if errors.Is(err, ErrDispensable) && attempt >= attempts {
+			s.cfg.Log.Warn("a checkpoint is stored without a part that it does not need", "job", s.cfg.Job, "step", cp.step, "error", err)
+			err = nil
 		}
 		if err != nil {
 			return err

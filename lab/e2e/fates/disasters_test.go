@@ -46,8 +46,11 @@ func TestDisasters(t *testing.T) {
 			expected[kind.name] = s.awaitResult(s.submit(kind, nil))
 		}
 	})
+	seeds := []int{140345} // the curves cannot be stored while the best step is
 	for i := range *disasterSequences {
-		seed := sample.Seed() + i
+		seeds = append(seeds, sample.Seed()+i)
+	}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			testSite(t, func(s *site) {
 				s.playSequence(rand.New(rand.NewPCG(uint64(seed), 0)))
