@@ -45,7 +45,7 @@ func TestBrokenRules(t *testing.T) {
 		}
 		overlay := overlays.Write(t, m.file, strings.Replace(string(source), m.right, m.broken, 1))
 		out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-s -w", "-overlay", overlay,
-			"-run", "^TestRulesOfRuns$", ".", "-sequences", "20000", "-until-rule", fmt.Sprint(m.rule)).CombinedOutput()
+			"-run", "^TestRulesOfRuns$", ".", "-sequences", "40000", "-until-rule", fmt.Sprint(m.rule)).CombinedOutput()
 		if found := regexp.MustCompile(fmt.Sprintf(`seed \d+: rule %d is broken: [^:]*`, m.rule)).Find(out); found != nil {
 			t.Logf("%s", found)
 		} else {

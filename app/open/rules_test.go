@@ -23,9 +23,17 @@ var (
 // TestRulesOfRuns checks the five rules on random sequences of commands. It shrinks and reports the
 // first sequence for each kind of violation.
 func TestRulesOfRuns(t *testing.T) {
-	t.Run("commands", func(t *testing.T) {
-		checkSequences(t, func(seed uint64) runmodel.Sequence { return runmodel.Draw(seed, runmodel.Release08) })
-	})
+	drawCommands := func(seed uint64) runmodel.Sequence { return runmodel.Draw(seed, runmodel.Release08) }
+	if *untilRule != 0 { // a fault may show in only one kind, so the two take turns
+		checkSequences(t, func(seed uint64) runmodel.Sequence {
+			if seed%2 == 0 {
+				return drawCommands(seed / 2)
+			}
+			return runmodel.DrawNights(seed / 2)
+		})
+		return
+	}
+	t.Run("commands", func(t *testing.T) { checkSequences(t, drawCommands) })
 	t.Run("nights", func(t *testing.T) { checkSequences(t, runmodel.DrawNights) })
 }
 
