@@ -99,7 +99,8 @@ func ObjectToForkOrder(ctx context.Context, source, fork job.What, step ringlead
 			"what.epochs is %d and the source has trained %.4g, so the fork has no epoch left", fork.Epochs, trained)
 	case fork.Epochs > 0 && f.before != f.after:
 		remedy := startFrom
-		if !f.isOrdered() || !f.drawsOthers(ctx) { // else a length in steps is refused too
+		// A fork that loses its place in ordered data is refused with a length in steps too.
+		if !f.isOrdered() || !f.drawsOthers(ctx) {
 			steps := float64(step) + math.Round((float64(fork.Epochs)-trained)*float64(f.after))
 			remedy += fmt.Sprintf(", and a length of %.0f steps trains for as long as they take", steps)
 		}

@@ -24,7 +24,9 @@ type summary struct {
 }
 
 const (
-	mostRows = 1<<16 - 1 // of a category, without that of the other values
+	// mostRows is the largest number of a category's values that get a row of their own. All other
+	// values share one more row.
+	mostRows = 1<<16 - 1
 	// A summary treats greater positions as this one.
 	lastPosition = 1000
 )
