@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
@@ -47,7 +49,10 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	if err := r.parseJob(derived); err != nil {
 		return err
 	}
-	l.Job.What.Start = job.Start{}
+	// The run's own source may have gone or trained on since. Only another one is compared.
+	if start := &l.Job.What.Start; runname.MayMean(start.From, was.Start.From) {
+		*start = job.Start{}
+	}
 	edited := l.Job.What.Program
 	text, err := os.ReadFile(edited.File)
 	if err != nil {
@@ -62,7 +67,8 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 		return err
 	}
 	now := l.Job.What
-	if now.Start = was.Start; now.DataDigest == "" {
+	now.Start = cmp.Or(now.Start, was.Start)
+	if now.DataDigest == "" {
 		// The job is for GPUs, and this machine has none.
 		now.DataDigest, now.Program.Examples = was.DataDigest, open.DescribeProgram(m).Examples
 	}

@@ -94,8 +94,16 @@ func TestRunStartsFromAnotherRun(t *testing.T) {
 	want := "1e3 3 1 True " + levelAfter(15) + " " + levelAfter(15) + "\n"
 	next.checkResult(t, want)
 
+	// A finished run does not pass for one with another source.
+	other := newScriptRun(t, python, append(flags, "--resume", first.dir, "--start-from", next.dir)...)
+	other.out = first.out
+	expectFailure(t, exitcode.Input, "(changed: what.start.state)", other.lightning()...)
+
 	// A run that has begun no longer needs its source.
 	noError(t, os.RemoveAll(first.dir))
+	resumed := newScriptRun(t, python, append(flags, "--resume", next.dir, "--start-from", first.dir)...)
+	resumed.out = next.out
+	mustRun(t, resumed.lightning("--epochs", "1")...)
 	noError(t, os.Remove(filepath.Join(next.out, "result")))
 	mustRun(t, next.lightning("--epochs", "1")...)
 	next.checkResult(t, want)
