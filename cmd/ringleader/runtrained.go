@@ -80,7 +80,8 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	}
 	if len(changes) > 0 {
 		err := fmt.Errorf("--resume %s: it was trained as another job%s; "+
-			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobview.Format(changes))
+			"want the arguments, the trainer, the data and any --start-from as they were, or --fork and another --dir",
+			l.Names.ResumeName, jobview.Format(changes))
 		return exitcode.With(exitcode.Input, opener.Stores.BlameHost(ctx, err, now, open.DescribeProgram(m), c.URL))
 	}
 	fmt.Fprintf(warn, "note: training is complete, and the script goes on with the model of %s\n", printable.Escape(c.URL))
@@ -88,6 +89,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 		fmt.Fprintf(warn, "warning: the code has been edited since%s. The model is that of the earlier code; "+
 			"to train with the edits, use another --dir without --resume\n", edits)
 	}
+	printNotes(warn, m.Notes())
 	printNotes(warn, compareStoredFiles(ctx, c, now.Program.File))
 	printNotes(warn, compareDataFiles(ctx, c.URL))
 	l.Job = c.Job

@@ -94,16 +94,25 @@ func TestRunStartsFromAnotherRun(t *testing.T) {
 	want := "1e3 3 1 True " + levelAfter(15) + " " + levelAfter(15) + "\n"
 	next.checkResult(t, want)
 
-	// A finished run does not pass for one with another source.
-	other := newScriptRun(t, python, append(flags, "--resume", first.dir, "--start-from", next.dir)...)
-	other.out = first.out
-	expectFailure(t, exitcode.Input, "(changed: what.start.state)", other.lightning()...)
+	resume := func(finished scriptRun, source string, args ...string) []string {
+		r := newScriptRun(t, python, append(flags, "--resume", finished.dir, "--start-from", source)...)
+		r.out = finished.out
+		return r.lightning(args...)
+	}
+	// A finished run does not pass for one with another source, but its own may have moved.
+	expectFailure(t, exitcode.Input, "(changed: what.start.state)", resume(first, next.dir)...)
+	moved := filepath.Join(t.TempDir(), "moved")
+	noError(t, os.Rename(first.dir, moved))
+	mustRun(t, resume(next, moved, "--epochs", "1")...)
 
-	// A run that has begun no longer needs its source.
-	noError(t, os.RemoveAll(first.dir))
-	resumed := newScriptRun(t, python, append(flags, "--resume", next.dir, "--start-from", first.dir)...)
-	resumed.out = next.out
-	mustRun(t, resumed.lightning("--epochs", "1")...)
+	// A run that has begun no longer needs its source. A name that it never had gets a note.
+	noError(t, os.RemoveAll(moved))
+	for source, isNoted := range map[string]bool{first.dir: false, moved: true} {
+		_, said, err := runProgram(t, resume(next, source, "--epochs", "1")...)
+		if err != nil || strings.Contains(said, source+" is gone") != isNoted {
+			t.Errorf("--start-from %s: %v, want success, with a note: %t\n%s", source, err, isNoted, said)
+		}
+	}
 	noError(t, os.Remove(filepath.Join(next.out, "result")))
 	mustRun(t, next.lightning("--epochs", "1")...)
 	next.checkResult(t, want)
