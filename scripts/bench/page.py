@@ -48,9 +48,13 @@ def describe_instructions() -> str:
     return f"The processor has {', '.join(list_instructions()) or 'no known vector instructions'}."
 
 
+def read_version(ringleader: str | Path) -> str:
+    return subprocess.check_output([ringleader, "version"], text=True).split()[1]
+
+
 def describe_run(ringleader: str | Path) -> str:
     """Returns a sentence with the date, the machine, and the versions of both sides."""
-    ours = subprocess.check_output([ringleader, "version"], text=True).split()[1]
+    ours = read_version(ringleader)
     theirs = importlib.metadata.version("torch")
     return f"Measured on {datetime.date.today()}: {machine()}; Ringleader {ours}, PyTorch {theirs}."
 

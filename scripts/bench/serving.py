@@ -135,7 +135,8 @@ def main():
     if o.json and not o.render:
         pathlib.Path(o.json).write_text(json.dumps(rows, indent=1))
     laps = 1 + max(row["lap"] for row in rows)
-    page.write(o.out, "serving", f"Measured on {datetime.date.today()}: {page.machine()}. Medians of {laps} laps, in which the servers ran in turn.\n\n{table(rows)}")
+    setting = f"Measured on {datetime.date.today()}: {page.machine()}; Ringleader {page.read_version(o.ringleader)}."
+    page.write(o.out, "serving", f"{setting} Medians of {laps} laps, in which the servers ran in turn.\n\n{table(rows)}")
 
 
 if __name__ == "__main__":

@@ -122,7 +122,7 @@ def main() -> None:
             run = train_ranker(binary, data)
             rows.append(measure_log(binary, run, data, has_features, options.rounds))
         loads = measure_overload(binary, run, data, options.rounds)
-        version = shop.run_ringleader(binary, "version").split()[1]
+        version = page.read_version(binary)
         parts = [
             f"Measured on {datetime.date.today()}: {page.machine()}; Ringleader {version}. "
             + f"Medians of {options.rounds} rounds.",

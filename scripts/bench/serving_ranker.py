@@ -280,7 +280,7 @@ def main() -> None:
     table = page.format_table(TITLES, rows)
     print(table)
     if not options.dry_run:
-        ours = shop.run_ringleader(binary, "version").split()[1]
+        ours = page.read_version(binary)
         run = f"Measured on {datetime.date.today()}: {page.machine()}; "
         run += f"{', '.join(page.list_instructions())}; Ringleader {ours}, "
         run += f"ONNX Runtime {onnxruntime.__version__}. Medians of "
