@@ -39,12 +39,20 @@ func (j Opening) chooseStart(ctx context.Context, w *job.What, m training.Traina
 	}
 	if notes, err = j.pinStart(ctx, w, m); canTake && isGone(err) {
 		*w = taken
-		return []string{fmt.Sprintf("what.start.from %s is gone; the job goes on with the weights of the run that it resumes, which began with %s",
-			from, earlier.Start.From)}, nil
+		return []string{fmt.Sprintf("what.start.from %s is gone or has no result; "+
+			"the job goes on with the weights of the run that it resumes, which began with %s", from, earlier.Start.From)}, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("what.start.from %s: %w", from, err)
 	}
-	return notes, nil
+	if j.Resumed == "" {
+		return notes, nil
+	}
+	isResumed := runname.MayMean(from, j.Resumed) || runname.MayMean(j.Resumed, w.Start.From)
+	if j.Forks && !namesNoOther && !isResumed && w.Start.State != earlier.Start.State {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("what.start.from %s: a fork continues %s, which did not begin with these weights; "+
+			"want --start-from without --resume and --fork, or a fork without --start-from", from, j.Resumed))
+	}
+	return nil, nil // the notes are about weights that the job does not take
 }
 
 // isGone tells whether a source no longer has a model to start from.

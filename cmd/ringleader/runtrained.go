@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -53,6 +52,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	if start := &l.Job.What.Start; runname.MayMean(start.From, was.Start.From) {
 		*start = job.Start{}
 	}
+	namesOtherSource := l.Job.What.Start.From != ""
 	edited := l.Job.What.Program
 	text, err := os.ReadFile(edited.File)
 	if err != nil {
@@ -67,8 +67,11 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 		return err
 	}
 	now := l.Job.What
-	now.Start = cmp.Or(now.Start, was.Start)
-	if now.DataDigest == "" {
+	if namesOtherSource && now.Start.State != was.Start.State {
+		return exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it did not begin with the weights of %s; "+
+			"want no --start-from, or another --dir without --resume to train from them", l.Names.ResumeName, now.Start.From))
+	}
+	if now.Start = was.Start; now.DataDigest == "" {
 		// The job is for GPUs, and this machine has none.
 		now.DataDigest, now.Program.Examples = was.DataDigest, open.DescribeProgram(m).Examples
 	}
@@ -80,8 +83,7 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 	}
 	if len(changes) > 0 {
 		err := fmt.Errorf("--resume %s: it was trained as another job%s; "+
-			"want the arguments, the trainer, the data and any --start-from as they were, or --fork and another --dir",
-			l.Names.ResumeName, jobview.Format(changes))
+			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobview.Format(changes))
 		return exitcode.With(exitcode.Input, opener.Stores.BlameHost(ctx, err, now, open.DescribeProgram(m), c.URL))
 	}
 	fmt.Fprintf(warn, "note: training is complete, and the script goes on with the model of %s\n", printable.Escape(c.URL))
@@ -89,7 +91,9 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 		fmt.Fprintf(warn, "warning: the code has been edited since%s. The model is that of the earlier code; "+
 			"to train with the edits, use another --dir without --resume\n", edits)
 	}
-	printNotes(warn, m.Notes())
+	if namesOtherSource { // one of the notes may say that it is gone
+		printNotes(warn, m.Notes())
+	}
 	printNotes(warn, compareStoredFiles(ctx, c, now.Program.File))
 	printNotes(warn, compareDataFiles(ctx, c.URL))
 	l.Job = c.Job

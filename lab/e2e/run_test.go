@@ -100,7 +100,7 @@ func TestRunStartsFromAnotherRun(t *testing.T) {
 		return r.lightning(args...)
 	}
 	// A finished run does not pass for one with another source, but its own may have moved.
-	expectFailure(t, exitcode.Input, "(changed: what.start.state)", resume(first, next.dir)...)
+	expectFailure(t, exitcode.Input, "did not begin with the weights of", resume(first, next.dir)...)
 	moved := filepath.Join(t.TempDir(), "moved")
 	noError(t, os.Rename(first.dir, moved))
 	mustRun(t, resume(next, moved, "--epochs", "1")...)

@@ -159,6 +159,30 @@ func TestNameMeansOneCheckpoint(t *testing.T) {
 	mustRun(t, "checkpoint", "verify", store+"/kept")
 }
 
+// TestForkHasOneSource: a fork continues its source's weights, so it must not name other ones.
+func TestForkHasOneSource(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file := writeJob(t, 4)
+	base, _ := runLocal(t, file, "--stop-at=1")
+	other, _ := runLocal(t, file, "--stop-at=2")
+	tuned, _ := runLocal(t, file, "--start-from", base)
+	fork := func(source, start string) []string {
+		return []string{"local", file, "--dir", t.TempDir(), "--set=what.steps=5", "--resume", source, "--fork", "--start-from", start}
+	}
+	for _, source := range []string{tuned, base} {
+		expectFailure(t, exitcode.Input, "did not begin with these weights", fork(source, other)...)
+	}
+
+	moved := filepath.Join(t.TempDir(), "moved")
+	noError(t, os.CopyFS(moved, os.DirFS(base)))
+	for _, start := range []string{base, moved, tuned} {
+		if _, said, err := runProgram(t, fork(tuned, start)...); err != nil || strings.Contains(said, "the job starts from its step") {
+			t.Errorf("--start-from %s: %v, want a fork without a note about those weights:\n%s", start, err, said)
+		}
+	}
+}
+
 const streamOfDays = `
 import glob, os
 import numpy as np
