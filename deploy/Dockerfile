@@ -6,14 +6,21 @@
 #   docker build -f deploy/Dockerfile -t ringleader --build-arg CUBLASLT=yes .
 ARG GO=docker.io/library/golang:1.27-bookworm
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
+ARG MICROMAMBA=docker.io/mambaorg/micromamba:2.9.0
+
+FROM ${MICROMAMBA} AS micromamba
 
 FROM ${GO} AS build
 RUN apt-get update && apt-get install -y --no-install-recommends g++ git libdnnl-dev make python3-pip
+# Debian's own compiler is too old to link DuckDB.
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
+COPY scripts/toolchain/install-gcc.sh /usr/local/bin/
+RUN install-gcc.sh
 WORKDIR /src
 COPY . .
 ARG VERSION=dev
 # With the CUDA kernels. pip downloads nvcc; the binary needs no driver until it opens a GPU.
-RUN CC='/src/scripts/toolchain/debian12-cc gcc' make cuda VERSION=${VERSION}
+RUN make cuda VERSION=${VERSION}
 
 FROM ${DEBIAN}
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git libdnnl2 python3 python3-venv tzdata && \

@@ -141,7 +141,7 @@ CONF
   export CONTAINERS_CONF=$cache/containers.conf
 }
 
-# base_images makes the two base images of the Dockerfile from Debian packages and the local Go.
+# base_images makes the base images of the Dockerfile from Debian packages, the local Go and the local micromamba.
 base_images() {
   local c
   if ! buildah inspect localhost/ringleader-debian >/dev/null 2>&1; then
@@ -158,17 +158,23 @@ base_images() {
       --env PATH=/usr/local/go/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$c"
     buildah commit --quiet --rm "$c" localhost/ringleader-go >/dev/null
   fi
+  if ! buildah inspect localhost/ringleader-micromamba >/dev/null 2>&1; then
+    c=$(buildah from scratch)
+    buildah add --quiet "$c" "$(realpath "$(command -v micromamba)")" /bin/micromamba >/dev/null
+    buildah commit --quiet --rm "$c" localhost/ringleader-micromamba >/dev/null
+  fi
 }
 
 # test_image leaves the image in image.tar too. It builds nothing if that has this program and this Dockerfile.
 test_image() {
   local sources
-  sources=$(cat $program deploy/Dockerfile deploy/uv-requirements.txt | sha256sum)
+  sources=$(cat $program deploy/Dockerfile deploy/uv-requirements.txt scripts/toolchain/install-gcc.sh | sha256sum)
   [ "$(cat "$cache/image.sources" 2>/dev/null)" != "$sources" ] || { echo "the image is up to date"; return; }
   engine
   base_images
   rm -f "$cache/image.tar" "$cache/image.sources"
   buildah bud --isolation=chroot --pull-never --layers --build-arg GO=localhost/ringleader-go --build-arg DEBIAN=localhost/ringleader-debian \
+    --build-arg MICROMAMBA=localhost/ringleader-micromamba \
     --volume "$(go env GOMODCACHE):/go/pkg/mod" --volume "$(go env GOCACHE):/root/.cache/go-build" \
     --tag localhost/ringleader --file deploy/Dockerfile . >"$cache/build.log" 2>&1 || die "the image does not build: see $cache/build.log"
   podman run --rm --network none --read-only --entrypoint sh localhost/ringleader \

@@ -25,14 +25,10 @@ runs:
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
-    # With the container as its sysroot, conda-forge's GCC finds Debian's headers and libraries.
     - shell: bash
       run: |
-        micromamba create -y -q -p /opt/tools -c conda-forge gxx_impl_linux-64=16.2 "python=$(cat .python-version)" pip
-        for name in cc gcc g++; do
-          printf '#!/bin/sh\nexec /opt/tools/bin/x86_64-conda-linux-gnu-%s --sysroot=/ "$@"\n' $name >/usr/local/bin/$name
-          chmod +x /usr/local/bin/$name
-        done
+        scripts/toolchain/install-gcc.sh
+        micromamba create -y -q -p /opt/tools -c conda-forge "python=$(cat .python-version)" pip
         ln -s /opt/tools/bin/python3 /usr/local/bin/python3
     - uses: actions/cache/restore@v6
       id: cache
