@@ -27,10 +27,12 @@ install -D -m 644 THIRD_PARTY_NOTICES.md deploy/README.md -t "$root/usr/share/do
 "$program" completion zsh | install -D -m 644 /dev/stdin "$root/usr/share/zsh/vendor-completions/_ringleader"
 "$program" completion fish | install -D -m 644 /dev/stdin "$root/usr/share/fish/vendor_completions.d/ringleader.fish"
 
-# dpkg-shlibdeps finds the packages with the libraries that the program loads.
+# dpkg-shlibdeps finds the packages with the libraries that the program loads. It looks in Debian's
+# folder first, because a compiler from elsewhere brings copies that belong to no package.
 mkdir "$work/debian" "$root/DEBIAN"
 printf 'Source: ringleader\n\nPackage: ringleader\nArchitecture: any\n' >"$work/debian/control"
-libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/ringleader" | sed -n 's/^shlibs:Depends=//p')
+debian=/usr/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH)
+libraries=$(cd "$work" && dpkg-shlibdeps -l"$debian" -O "$root/usr/bin/ringleader" | sed -n 's/^shlibs:Depends=//p')
 
 cat >"$root/DEBIAN/control" <<CONTROL
 Package: ringleader
