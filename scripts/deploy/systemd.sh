@@ -99,7 +99,8 @@ check_log_is_hidden
 # The guide's commands for a restore keep the jobs, and the running worker still does not see the log.
 systemctl stop ringleader-coordinator
 cd /root
-sed -n '/^dir=.var.lib/,/^systemctl start/p' /source/coordinators.md >restore.sh
+sed -n '/^dir=.var.lib/,/^systemctl start/p' /source/deploy/README.md >restore.sh
+test -s restore.sh
 bash -ex restore.sh
 until_ok job_has '.state == "succeeded"'
 check_log_is_hidden

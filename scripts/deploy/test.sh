@@ -110,7 +110,7 @@ boot_units() {
   tar -xf "$files" -C "$root"
   cp $program "$root/source/bin/"
   add_gpu "$root/gpu"
-  cp -r deploy examples docs/guides/cluster/coordinators.md "$root/source/"
+  cp -r deploy examples "$root/source/"
   cp -r "$here/project" "$root/source/"
   cp -r "$("$here/index.sh")" "$root/index"
   cp "$here/systemd.sh" "$root/"
