@@ -154,7 +154,8 @@ echo "scancel of local after step $made: step $stored is stored, and the same co
 mv run run-program
 "$PYTHON" -m http.server --bind 127.0.0.1 --directory "$INDEX" 8000 2>"$dir/index.log" &
 for _ in first second; do
-  id=$(UV_DEFAULT_INDEX=http://127.0.0.1:8000 PATH=$PATH:${PYTHON%/*} \
+  # The index has wheels only for Debian's own Python.
+  id=$(UV_DEFAULT_INDEX=http://127.0.0.1:8000 PATH=/usr/bin:$PATH:${PYTHON%/*} \
     sbatch --parsable --ntasks=2 ringleader.sbatch project/job.yaml --set what.program.config.key="$work/run/token")
   until_is COMPLETED scontrol show job "$id"
 done
