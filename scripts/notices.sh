@@ -66,8 +66,9 @@ cat <<'MARKDOWN'
 The program `ringleader` contains the modules below. Their source code is available under the module
 paths, and the text of MPL-2.0 at <https://www.mozilla.org/MPL/2.0/>. DuckDB's library contains further
 components, which DuckDB's repository lists. oneDNN and the C libraries are linked dynamically and are
-not part of the program. The wheel bundles some of them and the C++ runtime, with their licences in
-`dist-info/licenses`. `make notices` writes this file.
+not part of the program. The wheel bundles some of them, with their licences in `dist-info/licenses`.
+The packages for x86-64 also contain GCC's C++ runtime, libstdc++, which is licensed under GPL-3.0 with
+the GCC Runtime Library Exception. `make notices` writes this file.
 
 | module | licence |
 |---|---|
