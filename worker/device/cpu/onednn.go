@@ -3,7 +3,7 @@
 package cpu
 
 // #cgo CFLAGS: -fopenmp
-// #cgo LDFLAGS: -ldnnl -fopenmp
+// #cgo LDFLAGS: -ldnnl -lgomp
 // #include "kernels.h"
 import "C"
 
