@@ -12,12 +12,6 @@ import (
 //go:embed retail.yaml
 var Retail []byte
 
-// CompleteJourney has the shipped purchases and products. Source and licence are in
-// data/complete-journey/README.md.
-//
-//go:embed data/complete-journey/purchases.parquet data/complete-journey/products.parquet
-var CompleteJourney embed.FS
-
 // Programs has the examples of networks of the user's own.
 //
 //go:embed programs/*.py programs/*.yaml

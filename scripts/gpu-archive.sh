@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Writes the archive that checks a machine with a GPU. It contains gpu-check, two programs, the
-# imported data set of the demo, the examples, and the PyTorch programs for comparisons.
+# Writes FOLDER.tar.xz, which checks and times a machine with a GPU. It has two programs, the
+# imported data set of the demo, the benchmarks, and the examples of programs.
 #
-#   gpu-archive.sh RINGLEADER DIRECTORY ARCHIVE
+#   gpu-archive.sh RINGLEADER FOLDER
 #
-# RINGLEADER imports the data set. DIRECTORY contains ringleader and conformance, built for CUDA.
+# RINGLEADER imports the data set. FOLDER contains ringleader and conformance, built for CUDA.
+# With XZ_OPT=-0, the archive is written sooner, and may be larger than the limit.
 set -euo pipefail
-importer=$(realpath "$1") folder=$(realpath "$2") archive=$(realpath -m "$3")
+importer=$(realpath "$1") folder=$(realpath "$2")
+archive=$folder.tar.xz
 cd "$(dirname "$0")/.."
-limit=64 # MiB: the maximum size of the archive
+limit=30 # MiB
 
 # Import the data set as `ringleader demo` does, again if the log or the importer has changed.
 source=examples/data/complete-journey
@@ -18,20 +20,14 @@ if [ ! -e "$folder/data/dataset.json" ] || [ -n "$(find $source dataset -newer "
     --duration quantity --positive 'full price,discounted' --items $source/products.parquet --item-id product_id \
     --item-text department,product_category,product_type,product_type,brand --interest product_category --cut 2017-11-15 --eval-days 14 --holdout 0.25
 fi
-rm -rf "$folder"/{peers,scripts,examples}
-mkdir "$folder/peers"
-cp --parents scripts/bench/{examples,programs,races,plain,allocator,turns,page}.py scripts/bench/race/*.py examples/programs/*.{py,yaml} "$folder"
-cp scripts/peers/*.py "$folder/peers"
-cp scripts/gpu-check "$folder/gpu-check"
-cp examples/retail.yaml "$folder/job.yaml"
+rm -rf "$folder"/{scripts,examples}
+git ls-files -z --cached --others --exclude-standard scripts/{bench,peers}/'*.py' examples/programs/'*.'{py,yaml} |
+  xargs -0 cp --parents -t "$folder"
 
-mkdir -p "$(dirname "$archive")"
-tar -C "$folder" --transform 's,^,gpu-check/,' --owner=0 --group=0 -czf "$archive.part" gpu-check ringleader conformance data job.yaml peers scripts examples
-size=$(stat -c %s "$archive.part")
-if [ "$size" -gt $((limit << 20)) ]; then
-  rm "$archive.part"
-  echo "gpu-archive.sh: the archive has $((size >> 20)) MiB: want at most $limit" >&2
-  exit 1
-fi
+# The dictionary reaches from one program into the other, with which it shares code and kernels.
+XZ_OPT=${XZ_OPT:---x86 --lzma2=preset=6,dict=96MiB} tar -C "$folder" --transform 's,^,gpu-check/,' --owner=0 --group=0 \
+  -cJf "$archive.part" conformance ringleader data scripts examples
 mv "$archive.part" "$archive"
-echo "$archive: $((size >> 20)) MiB"
+size=$(stat -c %s "$archive")
+echo "$archive: $((size >> 10)) KiB"
+[ -n "${XZ_OPT:-}" ] || [ "$size" -le $((limit << 20)) ] || { echo "gpu-archive.sh: want at most $limit MiB" >&2; exit 1; }

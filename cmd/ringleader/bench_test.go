@@ -36,6 +36,7 @@ func TestBenchRefuses(t *testing.T) {
 		"unknown flag: --bogus":                                                 "step --bogus",
 		"unknown command":                                                       "bogus",
 		`required flag(s) "data" not set`:                                       "train",
+		"--dim 4: allowed: 16 to 4096":                                          "generate --out data --dim 4",
 		"--users 0: allowed: 1 to 65536":                                        "loss --users 0",
 		"--pool 0: allowed":                                                     "loss --pool 0",
 		"--shards 3: allowed: 0 to 2":                                           "loss --users 2 --shards 3",

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/app/open"
 )
 
 func TestDataBenchmarks(t *testing.T) {
@@ -28,5 +30,20 @@ func TestDataBenchmarks(t *testing.T) {
 	}
 	if _, err := MeasureShare(t.Context(), ShareOptions{Workers: 25}); err == nil || !strings.Contains(err.Error(), "allowed: ") {
 		t.Errorf("25 workers: %v, want the allowed numbers", err)
+	}
+}
+
+func TestGenerateData(t *testing.T) {
+	o := GenerateOptions{Out: filepath.Join(t.TempDir(), "data"), Users: 20, Items: 50, Actions: 10, Days: 60, Dim: 24, Requests: 3}
+	r, err := GenerateData(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	meta, err := open.Opener{}.ReadDataMeta(t.Context(), o.Out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if meta.Digest != r.Digest || meta.Users != 20 || meta.Items != 50 || meta.Ranking == nil || meta.Ranking.Requests != 60 {
+		t.Errorf("wrote %+v, and reported %+v: want 20 users, 50 items and 60 requests", meta, r)
 	}
 }

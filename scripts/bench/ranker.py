@@ -66,6 +66,12 @@ def read_sizes(data: Path, report: dict[str, Any]) -> ranker_peer.Sizes:
     )
 
 
+def check_peer(peer: ranker_peer.Trainer, report: dict[str, Any]) -> None:
+    if peer.count_parameters() != report["parameters"]:
+        counts = f"{peer.count_parameters()} parameters, and ours {report['parameters']}"
+        raise SystemExit(f"ranker.py: PyTorch's network has {counts}")
+
+
 def format_range(values: list[float], digits: int) -> str:
     low, median, high = min(values), statistics.median(values), max(values)
     return f"{median:.{digits}f} ({low:.{digits}f}-{high:.{digits}f})"
@@ -81,9 +87,7 @@ def measure_row(binary: Path, data: Path, rounds: int, isa: str) -> list[str]:
     if (sizes.shown, sizes.past) != (SHOWN, ACTIONS):
         raise SystemExit(f"ranker.py: the steps are not full, so PyTorch would do less: {sizes}")
     peers = [ranker_peer.Trainer(sizes, compiled) for compiled in (False, True)]
-    if peers[0].count_parameters() != report["parameters"]:
-        counts = f"{peers[0].count_parameters()} parameters, and ours {report['parameters']}"
-        raise SystemExit(f"ranker.py: PyTorch's network has {counts}")
+    check_peer(peers[0], report)
     times = []
     for _ in range(rounds):
         seconds = [json.loads(run_ringleader(binary, *arguments))["cpu_s_mean"]]

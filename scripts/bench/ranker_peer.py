@@ -1,4 +1,4 @@
-"""A ranker's training step in PyTorch, on one thread, for ranker.py.
+"""A ranker's training step in PyTorch, for ranker.py and gpu.py.
 
 The network is that of recommender/model/rankernetwork.go with the default sizes and the transformer. The peer
 has these advantages:
@@ -6,11 +6,13 @@ has these advantages:
 * Its batches are in memory, with match counts and ramps already computed. No sequence has padding.
 * A step is one batch, not several shards.
 * The last layer computes only the token whose result is read.
-* One random number gives eight elements their dropout masks.
+* On a CPU, one random number gives eight elements their dropout masks.
 * Attention and AdamW are fused.
+* On a GPU, it computes in bfloat16, and the compiled network runs as CUDA graphs.
 """
 
 import dataclasses
+import itertools
 import math
 import time
 from collections.abc import Callable
@@ -85,6 +87,8 @@ def draw_batch(s: Sizes) -> Batch:
 
 
 def drop(x: Tensor) -> Tensor:
+    if x.is_cuda:
+        return functional.dropout(x, DROPPED_BYTES / 256)
     words = torch.randint(-(2**63), 2**63 - 1, (x.numel() // 8 + 1,))
     is_kept = words.view(torch.uint8)[: x.numel()].view(x.shape) >= DROPPED_BYTES
     return x * (is_kept * (256 / (256 - DROPPED_BYTES)))
@@ -190,26 +194,34 @@ class Ranker(nn.Module):
 class Trainer:
     """Trains a ranker on random batches."""
 
-    def __init__(self, sizes: Sizes, compiled: bool) -> None:
+    def __init__(self, sizes: Sizes, compiled: bool, device: str = "cpu") -> None:
         torch.manual_seed(1)
-        ranker = Ranker(sizes)
+        ranker = Ranker(sizes).to(device)
+        self.device = device
         self.parameters = list(ranker.parameters())
         self.optimizer = torch.optim.AdamW(self.parameters, lr=1e-5, fused=True)
-        self.batches = [draw_batch(sizes) for _ in range(BATCHES)]
+        batches = [Batch(*(t.to(device) for t in draw_batch(sizes))) for _ in range(BATCHES)]
+        self.batches = itertools.cycle(batches)
         self.compute_loss: Callable[[Batch], Tensor] = ranker
         if compiled:
-            self.compute_loss = torch.compile(ranker, dynamic=False)
+            mode = "reduce-overhead" if device == "cuda" else "default"
+            self.compute_loss = torch.compile(ranker, dynamic=False, mode=mode)
         self.time_steps(3)
 
     def count_parameters(self) -> int:
         return sum(p.numel() for p in self.parameters)
 
+    def train_step(self) -> None:
+        self.optimizer.zero_grad()
+        with torch.autocast(self.device, torch.bfloat16, enabled=self.device == "cuda"):
+            loss = self.compute_loss(next(self.batches))
+        loss.backward()
+        nn.utils.clip_grad_norm_(self.parameters, 1, foreach=True)
+        self.optimizer.step()
+
     def time_steps(self, steps: int) -> float:
         """Returns the mean CPU seconds of a step."""
         began = time.process_time()
-        for step in range(steps):
-            self.optimizer.zero_grad()
-            self.compute_loss(self.batches[step % BATCHES]).backward()
-            nn.utils.clip_grad_norm_(self.parameters, 1, foreach=True)
-            self.optimizer.step()
+        for _ in range(steps):
+            self.train_step()
         return (time.process_time() - began) / steps

@@ -10,8 +10,8 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device/cuda/blaslt"
 )
 
-// declinedAdvice names no shape, so that all workers of a job send the same note. gpu-check looks
-// for its first words.
+// declinedAdvice names no shape, so that all workers of a job send the same note. Package
+// gpucheck looks for its first words.
 const declinedAdvice = "cuBLASLt declined some of this model's matrix products, so slower kernels compute them; " +
 	"another version of the library may accept them, but changes the numerics class"
 
