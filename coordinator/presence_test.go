@@ -255,29 +255,17 @@ func checkLastWorker(t *testing.T, c *cluster, cause string) {
 	}
 }
 
-// TestEarlierCoordinatorGetsNoPresence: it would ignore the entry, and count another usage.
-func TestEarlierCoordinatorGetsNoPresence(t *testing.T) {
+// TestEarlierCoordinatorHoldsTheVersionBack: it would ignore the entries of this release.
+func TestEarlierCoordinatorHoldsTheVersionBack(t *testing.T) {
 	testConfiguredCluster(t, 3, func(cfg *Config) {
 		if strings.HasSuffix(cfg.Bind, "7003") {
 			cfg.logVersion = release.Oldest.LogVersion()
 		}
 	}, func(t *testing.T, c *cluster) {
 		c.waitFor("three members", func() bool { return len(c.waitForLeader().node.ListMemberAddresses()) == 3 })
+		c.waitFor("the last release's version", func() bool { return c.waitForLeader().hasAgreedOn(release.Oldest) })
 		if c.waitForLeader().hasAgreedOn(release.Own) {
 			t.Fatal("the coordinators have agreed on this version")
-		}
-		w, id := c.startWorker("w"), c.submitJob("", newSpec(t, nil)).Id
-		w.reportStep(w.waitForAssign(), 1)
-		c.waitFor("a step", func() bool { return c.getJob(id).Progress.GetStep() == 1 })
-		w.kill()
-		<-time.After(3 * time.Second)
-		if j := c.getJob(id); len(j.Generations[0].Absent) > 0 || j.Progress.UsersPerS > 0 || j.ReasonDetail.Kind != history.KindWaiting {
-			t.Errorf("the job is %v", j)
-		}
-		c.controlJob(id, rpcpb.JobAction_JOB_ACTION_CANCEL)
-		c.waitForState(id, cancelled)
-		if j := c.waitForLeader().fsm.View().Job(id); j.Sketch != nil || j.Generations[0].EndedMs != 0 || c.getJob(id).Generations[0].EndedMs != j.EndedMs {
-			t.Errorf("the state has %v", j)
 		}
 	})
 }

@@ -19,19 +19,17 @@ const Unknown Level = 0
 
 // The releases whose processes may share a cluster with this build.
 const (
-	V013 Level = 13
 	V014 Level = 14
+	V015 Level = 15
 
 	// Oldest is the level of the last release.
-	Oldest = V013
+	Oldest = V014
 	// Own is the level of this build.
-	Own = V014
+	Own = V015
 )
 
 // Features, with the first release that has them.
 const (
-	// Objections: the peer knows the waivers of package objection.
-	Objections = V014
 	// Presence: the coordinator applies PresenceChanged.
 	Presence = V014
 	// Sketches: the coordinator keeps the sketch of a ProgressMarked.
@@ -40,7 +38,7 @@ const (
 
 // logVersions has the newest version of the log that each release reads. A coordinator ignores the
 // entries of later versions, so its state would differ from the leader's for ever.
-var logVersions = map[Level]int32{V013: 12, V014: 13}
+var logVersions = map[Level]int32{V014: 13, V015: 14}
 
 // String returns the version of the release, such as "0.14".
 func (l Level) String() string { return fmt.Sprintf("0.%d", l) }

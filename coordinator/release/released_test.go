@@ -11,13 +11,13 @@ import (
 // The last release. Its binaries exist, so what it and earlier releases can read never changes.
 // Only the procedure for a release edits these values: see lab/e2e/releases/doc.go.
 const (
-	lastRelease       = V013
-	lastReleaseCommit = "d5c13a5f"
+	lastRelease       = V014
+	lastReleaseCommit = "64daf739"
 )
 
 // releasedSettings begins the hash of testdata/settings-of-oldest.txt. A release moves the rows of
 // the table of settings into that file.
-const releasedSettings = "ac7cb39d52807420"
+const releasedSettings = "aea239761d43c0c0"
 
 // adviseRow tells how to add a setting to the level that is not released yet.
 func adviseRow(field, value string) string {

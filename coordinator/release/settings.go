@@ -18,16 +18,11 @@ type setting struct {
 
 // settings has a row for each field and choice that Oldest cannot read. A job that uses one waits
 // for workers that can read it, and is refused while a coordinator cannot.
-var settings = []setting{
-	{field: "what.data_version", since: V014},
-	{field: "what.ranker.encoding", since: V014},
-	{field: "what.program.first_epoch", since: V014},
-	{field: "what.program.first_epoch.step", since: V014},
-	{field: "what.program.first_epoch.after", since: V014},
-}
+var settings = []setting{}
 
 // oldestCorrections are the values of what.program.corrections that Oldest can read.
-const oldestCorrections = job.EvaluatedAnnotations + " " + job.SetupSeed
+const oldestCorrections = job.EvaluatedAnnotations + " " + job.SetupSeed + " " + job.WorldSize + " " + job.Namesakes + " " +
+	job.ValidationSteps + " " + job.ScoredWeights
 
 // Need is the oldest release that can read a job. The zero Need allows any release.
 type Need struct {
@@ -45,18 +40,9 @@ func RecordNeed(d *logpb.Demand, s *job.Spec) {
 		d.MinLevel = int32(row.since)
 		d.MinLevelSetting = text
 	}
-	if later := s.What.Program.Corrections.Without(oldestCorrections); later != "" && Level(d.MinLevel) < V014 {
-		d.MinLevel = int32(V014)
+	if later := s.What.Program.Corrections.Without(oldestCorrections); later != "" && Level(d.MinLevel) < V015 {
+		d.MinLevel = int32(V015)
 		d.MinLevelSetting = fmt.Sprintf("what.program.corrections: %s", later)
-	}
-	if p := &s.What.Program; p.Directory != "" && !p.Script && Level(d.MinLevel) < V014 {
-		d.MinLevel = int32(V014)
-		d.MinLevelSetting = fmt.Sprintf("what.program.directory: %.100s", p.Directory)
-	}
-	// Earlier releases read the field, but would count these names in the job's digest.
-	if names := s.What.Program.ObjectionWaivers(); len(names) > 0 && Level(d.MinLevel) < Objections {
-		d.MinLevel = int32(Objections)
-		d.MinLevelSetting = fmt.Sprintf("what.program.waive: %.100s", names[0])
 	}
 }
 

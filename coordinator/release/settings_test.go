@@ -129,10 +129,8 @@ func TestNeeds(t *testing.T) {
 	settings = []setting{{"what.reduction", "exact24", Own}, {"what.program.host", "", Own + 1}}
 	for assignments, expected := range map[string]Need{
 		"what.reduction=exact16":                            {},
-		"what.program.waive=[precision]":                    {},
-		"what.program.waive=[precision,file:a]":             {Objections, "what.program.waive: file:a"},
-		"what.program.corrections=setup_seed":               {},
-		"what.program.corrections=world_size":               {V014, "what.program.corrections: world_size"},
+		"what.program.waive=[precision,file:a]":             {},
+		"what.program.corrections=world_size":               {},
 		"what.reduction=exact24":                            {Own, "what.reduction: exact24"},
 		"what.program.host=portable what.reduction=exact24": {Own + 1, "what.program.host: portable"},
 	} {

@@ -41,7 +41,7 @@ spec:
       - name: add
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.14.0
+          image: ringleader:0.15.0
           command: [bash, -euc]
           args:
             - |
@@ -67,7 +67,7 @@ spec:
       - name: train
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.14.0 # the image of the chart
+          image: ringleader:0.15.0 # the image of the chart
           command: [ringleader]
           args:
             - job
@@ -92,7 +92,7 @@ spec:
       - name: embed
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.14.0
+          image: ringleader:0.15.0
           command: [bash, -euc]
           args:
             - |
@@ -108,7 +108,7 @@ spec:
       - name: rank
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.14.0
+          image: ringleader:0.15.0
           command: [bash, -euc]
           args:
             - |
