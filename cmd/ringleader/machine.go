@@ -80,9 +80,9 @@ func newDevices() *cobra.Command {
 --check compares the recommender's loss and gradient on each GPU with the CPU's.
 It then trains a small job twice on one GPU, and on all GPUs while a worker is
 killed, and compares the weights. It compares cuBLASLt with Ringleader's own
-products on a shard of the published size, and trains and serves a small ranker.
-If PyTorch is installed, it also trains a program through a kill, and with and
-without the fused kernels.
+products on a shard of the published size, twice, and trains and serves a small
+ranker. If PyTorch is installed, it also trains a program through a kill, and
+with and without the fused kernels.
 
 The check is designed to take a few minutes, and prints a report in Markdown. Its
 last lines say what will not work or will be slow on this machine, and how to

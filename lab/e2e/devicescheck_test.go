@@ -54,6 +54,29 @@ func TestCUDACheck(t *testing.T) {
 	checkDevices(t, on("results=unstable"), "--only job", 1, "| job in bfloat16 | fail |", "the results do not repeat")
 }
 
+func TestCUDACheckFindsFaultsOfTheDevice(t *testing.T) {
+	requireCUDA(t)
+	on := func(settings string) []string { return []string{requireEmulation(t, settings)} }
+	checkDevices(t, on("fail=40"), "--only gradient", 1, "| gradient in float32 on cuda:0 | fail |", "0 passed")
+	checkDevices(t, on("kernels=skipped"), "--only job", 1, "| job in bfloat16 | fail |", "expected it to fall")
+	checkDevices(t, on("results=unstable"), "--only published", 1, "| published shard in bfloat16 on cuda:0 | fail |", "the results do not repeat")
+	checkDevices(t, on("products=declined"), "--only job --strict", 1, "2 passed, 0 failed", "cuBLASLt has no algorithm for some matrix products")
+}
+
+// The guide's settings for a T4 must fit into 6.4 GB, which leaves two workers 0.6 GB each for their
+// contexts. Kernels that compute nothing allocate as usual.
+func TestCUDATwoWorkersFitOnAT4(t *testing.T) {
+	emulate(t, "capability=7.5,kernels=skipped,memory=6100")
+	dir := t.TempDir()
+	job := filepath.Join(dir, "job.yaml")
+	noError(t, os.WriteFile(job, []byte(mustRun(t, "job", "init", "--device", "cuda")), 0o644))
+	mustRun(t, "bench", "generate", "--out", dir+"/data/retail", "--users=256", "--actions=2048", "--days=448", "--dim=128")
+	settings := []string{"what.precision=float32", "what.users_per_shard=32", "what.steps=2", "how.deadlines.hang=5m", "how.deadlines.assemble=5m"}
+	if out := mustRun(t, append([]string{"local", job}, setFlags(settings, "--dir", dir+"/run")...)...); !strings.Contains(out, "steps         2\n") {
+		t.Errorf("expected two steps:\n%s", out)
+	}
+}
+
 func TestCUDACheckFindsFaults(t *testing.T) {
 	requireCUDA(t)
 	requireEmulation(t, "")

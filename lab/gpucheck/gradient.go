@@ -3,8 +3,10 @@ package gpucheck
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"math"
 	"slices"
 
@@ -94,7 +96,13 @@ func (x *comparison) compareWith(ctx context.Context, opener open.Opener, what j
 	if err != nil {
 		return "", err
 	}
-	return compareGradients(got, reference, cmp.Or(what.Precision, "float32"), name)
+	found, err := compareGradients(got, reference, cmp.Or(what.Precision, "float32"), name)
+	if err != nil {
+		return "", err
+	}
+	hash := fnv.New64a()
+	err = binary.Write(hash, binary.LittleEndian, got.values)
+	return fmt.Sprintf("%s; its bits have the hash %016x", found, hash.Sum64()), err
 }
 
 func computeGradient(ctx context.Context, opener open.Opener, what job.What, on devices.DeviceOptions) (g gradient, err error) {

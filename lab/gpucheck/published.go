@@ -44,11 +44,27 @@ func (c *checker) checkPublished(ctx context.Context) error {
 				if g.NoLibrary != nil {
 					return "", skipped{errors.New("there is no cuBLASLt to compare")}
 				}
-				return c.compareInChild(ctx, comparison{Job: file.with("what.precision=" + precision), GPU: g.Name, WithOwnProducts: true})
+				return c.compareTwice(ctx, comparison{Job: file.with("what.precision=" + precision), GPU: g.Name, WithOwnProducts: true})
 			})
 		}
 	}
 	return nil
+}
+
+// compareTwice also requires the same bits from a second process, as the promise does.
+func (c *checker) compareTwice(ctx context.Context, x comparison) (string, error) {
+	first, err := c.compareInChild(ctx, x)
+	if err != nil {
+		return "", err
+	}
+	again, err := c.compareInChild(ctx, x)
+	if err != nil {
+		return "", err
+	}
+	if again != first {
+		return "", fmt.Errorf("the results do not repeat: first %s, and then %s", first, again)
+	}
+	return first + " in two processes", nil
 }
 
 // selectOnePerClass returns the first GPU of each numerics class. cuBLASLt chooses the same

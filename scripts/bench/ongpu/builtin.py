@@ -51,9 +51,10 @@ def measure_parts(bench: Bench) -> None:
     if "workers" in parts:
         measure_two_workers(bench)
     if "ranker" in parts:
+        precision = "bfloat16" if bench.device == "cuda" else "float32"
         for name in RANKERS:
             with bench.measure_alone(name):
-                time_job(bench, name, start_ranker(bench, name, 10**6))
+                time_job(bench, name, start_ranker(bench, name, 10**6, precision))
     if "placements" in parts:
         measure_placements(bench)
     if "commands" in parts:
@@ -155,25 +156,24 @@ def measure_two_workers(bench: Bench) -> None:
 
 
 def list_ranker_settings(bench: Bench, name: str) -> dict[str, object]:
-    settings = {"what.ranker.tower": "transformer", **RANKERS[name]}
-    if bench.is_small and RANKERS[name]:
+    settings = {"what.ranker.tower": "transformer", **RANKERS.get(name, {})}
+    if bench.is_small and "what.users_per_shard" in settings:
         settings["what.users_per_shard"] = 32
     return settings
 
 
-def start_ranker(bench: Bench, name: str, steps: int, sizes: str | None = None) -> Process:
+def start_ranker(bench: Bench, name: str, steps: int, precision: str) -> Process:
     data = find_data(bench, "impressions")
     bench.write_job(name, "--task=rank", f"--data={data}", f"--device={bench.device}")
-    settings = list_ranker_settings(bench, sizes or name)
+    settings = list_ranker_settings(bench, name) | {"what.precision": precision}
     settings |= {"what.epochs": 0, "what.steps": steps, "how.evaluate.every": 0}
-    settings |= {"what.precision": "bfloat16" if bench.device == "cuda" else "float32"}
     return start_local(bench, name, settings)
 
 
 def measure_placements(bench: Bench) -> None:
-    # The speed does not depend on the weights, so one step is enough.
+    # The speed does not depend on the weights, so one step is enough. float32 suits the CPU's rows.
     with bench.measure_alone("served-ranker"):
-        start_ranker(bench, "served-ranker", 1, "ranker").wait_for_success(bench.limit)
+        start_ranker(bench, "served-ranker", 1, "float32").wait_for_success(bench.limit)
     flags = [f"--ranker={bench.work}/served-ranker/run", bench.device_flag]
     flags += [f"--data={find_data(bench, 'impressions')}", "--actions=100", "--candidates=200"]
     with bench.measure_alone("placements"):
