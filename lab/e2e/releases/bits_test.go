@@ -52,7 +52,7 @@ var comparedJobs = map[string]struct {
 
 // TestReleasedBits trains each kind of job with the last release, with today's code, and with a
 // gang of both. All three run on this machine, so their bits must be equal on any processor. The
-// two have different numerics classes, so the gang of a built-in job needs what.mixed: allow.
+// two may have different numerics classes, so the gang of a built-in job needs what.mixed: allow.
 func TestReleasedBits(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -89,7 +89,6 @@ func TestReleasedBits(t *testing.T) {
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
-			old.writeFile("job.yaml", dropWaiver(old.readFile("job.yaml")))
 			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
 		})
 	}
@@ -153,7 +152,8 @@ func trainTogether(old, today *site, job string) string {
 }
 
 // TestMoveToTodaysClass follows the upgrade step for a built-in job that the last release has
-// begun. In float32, the job ends with the release's bits.
+// begun. If the class is the same, the job needs no such step. In float32, it ends with the
+// release's bits.
 func TestMoveToTodaysClass(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -170,9 +170,13 @@ func TestMoveToTodaysClass(t *testing.T) {
 	killOld()
 
 	today.startWorker("--id new --dir new-worker")
-	today.awaitJob("gang", func(j shownJob) bool { return strings.Contains(j.Reason, "job resume moves it for good") })
-	today.runCommand("job resume gang")
-	job.awaitSteps("new", "numerics class")
+	reason := ""
+	if python := pythontest.NumPy(t); old.describeClass(python) != today.describeClass(python) {
+		today.awaitJob("gang", func(j shownJob) bool { return strings.Contains(j.Reason, "job resume moves it for good") })
+		today.runCommand("job resume gang")
+		reason = "numerics class"
+	}
+	job.awaitSteps("new", reason)
 	today.runCommand("job pause --wait gang")
 	job.await("the job is paused", func() bool { return job.State == "paused" })
 	old.runCommand("local job.yaml --dir alone --workers 1 --stop-at", fmt.Sprint(job.Step))

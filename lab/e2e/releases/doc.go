@@ -22,7 +22,10 @@
 // testdata also has the protocols of the last release, with which make lint compares today's.
 //
 // At a release, extend TestRecord with what the release newly stores, and run these commands on its
-// commit. Then add the commit to the list `recorded`, scripts/released-build.sh and .ci/promises,
+// commit. An archive stays in the history for ever, so keep it below 1 MB, and add -pinnerformer
+// only if the release stores that model's files differently. The same holds for the GPU's archive.
+//
+// Then add the commit to the list `recorded`, scripts/released-build.sh and .ci/promises,
 // and empty the list `corrections`. Record its level in coordinator/release/released_test.go, and
 // open the next one in coordinator/release/release.go. The release becomes release.Oldest: move the
 // rows of the table of settings to coordinator/release/testdata/settings-of-oldest.txt, and delete

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // torchJobs has the program and the optimizer of each job that needs PyTorch or JAX.
@@ -37,9 +36,6 @@ how: {checkpoint: {every: 10}, deadlines: {hang: 1m, assemble: 2m}}
 func describeTorchJob(name string) string {
 	return fmt.Sprintf(jobFile, "{file: "+here+"/"+torchJobs[name].program+"}", torchJobs[name].optimizer)
 }
-
-// dropWaiver returns a job as a user of the last release has written it, which had no objections.
-func dropWaiver(job string) string { return strings.Replace(job, ", waive: [unused-optimizer]", "", 1) }
 
 func describePlaneJob(name string) string {
 	program := fmt.Sprintf("{file: %s/plane.py, config: {points: 35}, shuffle: %s}", here, planeJobs[name].shuffle)

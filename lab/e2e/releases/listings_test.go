@@ -16,7 +16,7 @@ import (
 // listings has the arguments with which each list and show command runs on the newest archive.
 var listings = map[string][]string{
 	"checkpoint list":  {"adamw", "nights", "tuesday"},
-	"checkpoint show":  {"warm", "validated/step-best", "tuesday"},
+	"checkpoint show":  {"kiosk/ranker", "validated/step-best", "tuesday"},
 	"coordinator list": {""},
 	"job list":         {"", "--sweep tune", "--state failed", "--archived"},
 	"job show":         {"finished", "failed", "waiting", "project", "tuesday", "tuesday-rest"},

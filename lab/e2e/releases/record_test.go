@@ -20,6 +20,8 @@ import (
 
 var released = flag.String("record", "", "path of a released binary, whose archive TestRecord writes")
 
+var recordsPinnerFormer = flag.Bool("pinnerformer", false, "TestRecord adds PinnerFormer's runs and data sets, which take 4 MB")
+
 // record is what a release has said about the files of its archive.
 type record struct {
 	Class        string            // see describeClass
@@ -78,24 +80,20 @@ func TestRecord(t *testing.T) {
 	r := record{Class: s.describeClass(python), Digests: map[string]string{}, Printed: map[string]string{}}
 	s.copyPrograms()
 	s.recordPortableRuns()
-	s.recordDailyLogs()
 	s.recordRestoredCluster()
 	s.recordStoredFiles()
-	s.recordFeatures()
+	s.recordWaivedRun()
+	s.recordServedLog()
 	s.recordMovedStores()
+	if *recordsPinnerFormer {
+		s.recordPinnerFormer(&r)
+	}
 	s.recordSequels(&r)
 	for name := range planeJobs {
 		s.recordRuns(&r, name, describePlaneJob(name))
 	}
 	s.recordRuns(&r, "validated", validatedJob)
-	s.recordDailyLoop(&r)
-	s.recordItemIDs(&r)
-	s.recordItemVectors(&r)
-	s.recordNews(&r)
 	s.recordPendingEvaluations(&r)
-	s.recordOrigins(&r)
-	s.recordLearnedScore(&r)
-	s.recordRemovals(&r)
 	s.recordMarkedRuns(&r)
 	s.recordCluster(&r)
 	r.TorchClass = s.describeTorchClass(pythontest.Torch(t))
@@ -113,6 +111,19 @@ func TestRecord(t *testing.T) {
 	noError(t, err)
 	s.writeFile("record.json", strings.ReplaceAll(string(text), copied, here))
 	s.packArchive("")
+}
+
+// recordPinnerFormer leaves PinnerFormer's runs, with their data sets and embeddings.
+func (s *site) recordPinnerFormer(r *record) {
+	s.recordDailyLogs()
+	s.recordFeatures()
+	s.recordDailyLoop(r)
+	s.recordItemIDs(r)
+	s.recordItemVectors(r)
+	s.recordNews(r)
+	s.recordOrigins(r)
+	s.recordLearnedScore(r)
+	s.recordRemovals(r)
 }
 
 // recordTorchJobs records scripts and recordedTorchJobs side by side, since each starts slowly.

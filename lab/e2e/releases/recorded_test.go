@@ -18,7 +18,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4", "277d312f", "8826288f", "d5c13a5f"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5", "393ee192", "43b9f943", "a2736fc4", "277d312f", "8826288f", "d5c13a5f", "64daf739"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had. A sample trains only on the
@@ -60,6 +60,7 @@ func TestRecordedVersions(t *testing.T) {
 				s.continueMarkedRuns(r)
 			}
 			s.checkSequel(r, "portable")
+			s.checkSequel(r, "waived")
 		})
 		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
 			s.isOtherClass = !haveSameBits(r.TorchClass, s.describeTorchClass(python))
@@ -99,6 +100,7 @@ func TestRecordedVersions(t *testing.T) {
 			}
 			s.checkSequel(r, "logs")
 			s.checkSequel(r, "features")
+			s.checkSequel(r, "served")
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
 			s.openCluster(r)

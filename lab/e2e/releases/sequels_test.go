@@ -19,11 +19,16 @@ var sequels = map[string]sequel{
 	"stored":   (*site).continueStoredFiles,
 	"features": (*site).continueFeatures,
 	"moved":    (*site).continueMovedStores,
+	"served":   (*site).continueServedLog,
+	"waived":   (*site).continueWaivedRun,
 }
 
 func (s *site) recordSequels(r *record) {
 	r.Sequels = map[string][]string{}
 	for name, observe := range sequels {
+		if (name == "logs" || name == "features") && !*recordsPinnerFormer {
+			continue
+		}
 		copied := *s
 		copied.dir = s.TempDir()
 		noError(s.T, os.CopyFS(copied.dir, os.DirFS(s.dir)))

@@ -153,3 +153,35 @@ func (s *site) observeStoredJobs() (observed []string) {
 	}
 	return observed
 }
+
+// notedLine follows line.py. It reads a variable, and a file that the job waives.
+const notedLine = `
+import os
+OFFSET += int(os.environ["SHIFT"])
+print(pathlib.Path("note.txt").read_text())
+`
+
+// recordWaivedRun leaves a half run whose waived file has changed since, and whose modules are gone.
+func (s *site) recordWaivedRun() {
+	c := s.enterFolder("waived")
+	c.environment = append(c.environment, "SHIFT=1")
+	c.enterFolder("study/lab")
+	for name, text := range lineFiles {
+		c.writeFile("study/"+name, text)
+	}
+	c.writeFile("study/line.py", lineFiles["line.py"]+notedLine)
+	c.commitFolder("study")
+	c.writeFile("note.txt", "monday") // outside of the repository, so the job does not store it
+	c.runCommand("local study/line.yaml --lanes 1 --stop-at 30 --set what.program.waive=[file:../note.txt] --dir " + here + "/half")
+	c.writeFile("note.txt", "tuesday")
+	for _, name := range []string{".git", "lab", "line.py"} {
+		noError(s.T, os.RemoveAll(filepath.Join(c.dir, "study", name)))
+	}
+}
+
+// continueWaivedRun is the sequel of recordWaivedRun.
+func (s *site) continueWaivedRun() []string {
+	c := s.enterFolder("waived")
+	c.environment = append(c.environment, "SHIFT=1")
+	return []string{c.observeTraining("local --lanes 1 --allow-programs --resume half --dir " + here + "/half")}
+}

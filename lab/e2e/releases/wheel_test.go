@@ -34,7 +34,7 @@ func TestWheelUpgrade(t *testing.T) {
 	s.copyPrograms()
 	s.importFirstDay()
 	s.writeFile("dense.py", s.readFile("dense.py")+holdingLoss)
-	s.writeFile("cpu.yaml", dropWaiver(describeTorchJob("dense")))
+	s.writeFile("cpu.yaml", describeTorchJob("dense"))
 	s.writeFile("gpu.yaml", strings.Replace(s.readFile("cpu.yaml"), "how: {", "how: {device: cuda, ", 1))
 	s.writeFile("shop.yaml", shopJob)
 	for _, key := range []string{"cpu", "gpu", "shop"} {
