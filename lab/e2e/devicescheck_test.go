@@ -63,8 +63,8 @@ func TestCUDACheckFindsFaultsOfTheDevice(t *testing.T) {
 	checkDevices(t, on("products=declined"), "--only job --strict", 1, "2 passed, 0 failed", "cuBLASLt has no algorithm for some matrix products")
 }
 
-// The guide's settings for a T4 must fit into 6.4 GB, which leaves two workers 0.6 GB each for their
-// contexts. Kernels that compute nothing allocate as usual.
+// The guide's settings for a T4 must fit into 6.4 GB, which leaves two workers 0.6 GB each for
+// their contexts. Kernels that compute nothing allocate as usual.
 func TestCUDATwoWorkersFitOnAT4(t *testing.T) {
 	emulate(t, "capability=7.5,kernels=skipped,memory=6100")
 	dir := t.TempDir()

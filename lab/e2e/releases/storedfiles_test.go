@@ -161,7 +161,7 @@ OFFSET += int(os.environ["SHIFT"])
 print(pathlib.Path("note.txt").read_text())
 `
 
-// recordWaivedRun leaves a half run whose waived file has changed since, and whose modules are gone.
+// recordWaivedRun leaves a half run whose waived file has changed, and whose modules are gone.
 func (s *site) recordWaivedRun() {
 	c := s.enterFolder("waived")
 	c.environment = append(c.environment, "SHIFT=1")
