@@ -19,6 +19,32 @@ func TestNextExponents(t *testing.T) {
 	}
 }
 
+// TestAllPairsOfExponents compares the loops that take eight exponents at a time with their
+// definitions. The odd length leaves a rest, and takes two threads to hash.
+func TestAllPairsOfExponents(t *testing.T) {
+	const room, n = 6, 1<<16 + 5
+	now, seen, next, want := make([]int8, n), make([]int8, n), make([]int8, n), make([]int8, n)
+	var outgrown []int
+	for b, pair := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
+		now[b], seen[b] = int8(pair), int8(pair>>8)
+		if want[b] = now[b]; seen[b] > exact.MinExponent {
+			want[b] = int8(min(int(seen[b])+room, exact.MaxExponent))
+		}
+		if seen[b] >= now[b] {
+			outgrown = append(outgrown, b)
+		}
+	}
+	if exact.NextExponents(next, now, seen, room); !slices.Equal(next, want) {
+		t.Error("the next exponents differ")
+	}
+	if !slices.Equal(slices.Collect(exact.OutgrownBlocks(seen, now)), outgrown) {
+		t.Error("the outgrown blocks differ")
+	}
+	if got, want := exact.HashExponents(now, 99), exact.HashWords(exact.ExponentWords(now), 99); got != want {
+		t.Errorf("hash %x, want %x", got, want)
+	}
+}
+
 // TestSecondPassConverts: elements convert with the exponents that were taken from them, also the
 // largest elements that have an exponent, and elements that are too small for one.
 func TestSecondPassConverts(t *testing.T) {

@@ -24,6 +24,9 @@ func JoinOutlier(carry int32, word int64, e int8, fraction int, divisor float64)
 // ExpectExponents gives the blocks that had no gradient yet an exponent: from the largest gradient
 // of all blocks, and a third of fraction lower: there is room for smaller and for larger gradients.
 func ExpectExponents(next, seen []int8, fraction int) {
+	if !hasExponent(next, MinExponent+1) {
+		return
+	}
 	largest := int8(MinExponent)
 	for _, e := range seen {
 		largest = max(largest, e)

@@ -76,7 +76,7 @@ func (e *Engine) readDigest(read func(stateMeta, memoryCheck) (ringleader.Digest
 // finishDigest makes the digest of a state from the hash of its model. Exponents and scalars are
 // hashed as the words after three vectors of the given size.
 func (m stateMeta) finishDigest(hash uint64, size int) ringleader.Digest {
-	rest := exact.HashWords(append(exact.ExponentWords(m.exponents), m.scalars.Words()...), uint64(3*size))
+	rest := exact.HashExponents(m.exponents, uint64(3*size)) + exact.HashWords(m.scalars.Words(), uint64(3*size+len(m.exponents)))
 	return exact.FinishDigest(hash+rest, m.step, m.job)
 }
 

@@ -30,6 +30,8 @@ type exponents struct {
 	seen   []device.I8 // by lane: of the largest elements of the lane's shards in this pass
 	lowest []int8      // what seen begins with
 
+	largest, onLane []int8 // room for findNext
+
 	outliers *outliers // nil if the model has none
 }
 
@@ -45,6 +47,7 @@ func (e *Engine) openExponents() (*exponents, error) {
 	}
 	n := exact.Blocks(e.size)
 	x.state, x.next, x.lowest = exact.FirstExponents(n), make([]int8, n), slices.Repeat([]int8{exact.MinExponent}, n)
+	x.largest, x.onLane = make([]int8, n), make([]int8, n)
 	var err error
 	if x.used, err = device.Alloc[int8](e.dev, n); err != nil {
 		return x, err
@@ -97,7 +100,7 @@ func (x *exponents) findNext(ctx context.Context, lanes []*lane, group *allreduc
 	if x == nil {
 		return nil
 	}
-	seen, onLane := make([]int8, len(x.state)), make([]int8, len(x.state))
+	seen, onLane := x.largest, x.onLane
 	device.Download(lanes[0].ops, seen, x.seen[0])
 	for i, l := range lanes[1:] {
 		device.Download(l.ops, onLane, x.seen[i+1])

@@ -90,14 +90,12 @@ func (o *outliers) sumCarries(
 	ctx context.Context, group *allreduce.Group, step ringleader.Step, seen, used []int8,
 ) error {
 	o.blocks = o.blocks[:0]
-	for b, e := range seen {
-		if !o.fit(e, used[b]) {
+	for b := range exact.OutgrownBlocks(seen, used) {
+		if !o.fit(seen[b], used[b]) {
 			o.blocks = nil
 			return nil // the step takes a second pass
 		}
-		if e >= used[b] {
-			o.blocks = append(o.blocks, b)
-		}
+		o.blocks = append(o.blocks, b)
 	}
 	if len(o.blocks) == 0 {
 		return nil
