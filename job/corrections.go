@@ -30,10 +30,20 @@ const (
 	// ScoredWeights adds the weights that a validation has scored to the state of a script's step,
 	// if a hook changes them before the step ends.
 	ScoredWeights Corrections = "scored_weights"
+	// GPUDefault makes the GPU PyTorch's default in loss through its default tensor type, and not
+	// through a mode that sees every operator. A few functions, such as torch.normal, follow only
+	// the former.
+	GPUDefault Corrections = "gpu_default"
+	// CPUTensors says that loss uses tensors of the CPU on a GPU. Its shards then begin with the mode
+	// that moves them. Without it, they get that mode only after they have failed.
+	CPUTensors Corrections = "cpu_tensors"
+
+	// GPUCorrections are those that only an opening on a GPU finds relevant.
+	GPUCorrections = GPUDefault + " " + CPUTensors
 
 	// AllCorrections are those that this release knows.
 	AllCorrections = EvaluatedAnnotations + " " + SetupSeed + " " + WorldSize + " " + Namesakes + " " +
-		ValidationSteps + " " + ScoredWeights
+		ValidationSteps + " " + ScoredWeights + " " + GPUCorrections
 )
 
 // Has reports whether c includes one correction.

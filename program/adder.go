@@ -64,6 +64,7 @@ func (g *gradients) AddShards(
 	if len(requests) == 0 {
 		return nil, training.ErrOneByOne
 	}
+	sum.MayStay = sum.MayStay && len(requests) <= maxShardsInRequest
 	for part := range slices.Chunk(requests, maxShardsInRequest) {
 		early := final != nil && sum.Complete != nil && len(part) == len(places) && len(sum.Totals) > 1
 		results, err := g.addPart(ctx, part, sum, early)
@@ -79,6 +80,9 @@ func (g *gradients) AddShards(
 		}
 		places, sum.Empty = places[len(part):], false
 	}
+	if sum.MayStay {
+		g.averager.hasSum = true
+	}
 	return added, nil
 }
 
@@ -93,7 +97,7 @@ func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, s
 	}
 	request := pyproc.AddShardsRequest{
 		Shards: shards, Batches: []int{}, Early: early,
-		Accumulator: pyproc.Accumulator{Bytes: sum.Bytes, Fraction: sum.Fraction, Limit: sum.Limit, Bucket: sum.Bucket, Empty: sum.Empty},
+		Accumulator: pyproc.Accumulator{Bytes: sum.Bytes, Fraction: sum.Fraction, Limit: sum.Limit, Bucket: sum.Bucket, Empty: sum.Empty, Stays: sum.MayStay},
 	}
 	files := []*os.File{sum.File, g.progress.File()}
 	for i := range shards {
@@ -107,6 +111,9 @@ func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, s
 		request.Parts = append(request.Parts, shards[i].Parts...)
 		// Each shard watches its spans, so that what is refused does not depend on the cluster.
 		shards[i].Early, shards[i].RetryNonFinite = true, g.retriesNonFinite()
+	}
+	if next := g.readers.peekNext(shards[0].Shard); next != nil && !g.program.options.isOnHost() {
+		request.Batches, files = append(request.Batches, len(shards)), append(files, next)
 	}
 	shards[0].Load, shards[0].Settings = g.reload, g.executor.takeSettings()
 	shards[0].View = g.executor.readView()

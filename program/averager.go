@@ -30,13 +30,16 @@ type averager struct {
 	board      []int64           // nil before the first pass
 	step       ringleader.Step
 	bucketSize int
+	wordBytes  int
+	hasSum     bool // the sum of this pass has stayed on the GPU
 
 	mu     sync.Mutex
 	inodes map[*os.File]int64 // of the files that have sums of this pass
 }
 
 // BeginPass implements offload.Averager.
-func (a *averager) BeginPass(step ringleader.Step, buckets, bucketSize int) offload.Place {
+func (a *averager) BeginPass(step ringleader.Step, buckets, bucketSize, wordBytes int) offload.Place {
+	a.hasSum = false
 	if a.board == nil {
 		var err error
 		if a.memory, err = hostmemory.NewShared(8 * (1 + buckets)); err != nil {
@@ -46,7 +49,7 @@ func (a *averager) BeginPass(step ringleader.Step, buckets, bucketSize int) offl
 	}
 	clear(a.board[1:])
 	atomic.AddInt64(&a.board[0], 1) // whoever sees the new number sees the cleared buckets
-	a.step, a.bucketSize, a.inodes = step, bucketSize, map[*os.File]int64{}
+	a.step, a.bucketSize, a.wordBytes, a.inodes = step, bucketSize, wordBytes, map[*os.File]int64{}
 	// On the plain way the GPU has no memory for words. A host that updates needs the mean itself.
 	if s := a.source; s.hasLeftUsualWay() || s.hasFailedAt(step) || s.updates.isOver.Load() {
 		return offload.OnHost
@@ -68,7 +71,7 @@ func (a *averager) MarkSummed(bucket int, file *os.File) {
 
 // Upload implements offload.Averager.
 func (a *averager) Upload() error {
-	if _, err := a.ask(pyproc.UploadRequest{Bucket: a.bucketSize}); err != offload.ErrOnHost {
+	if _, err := a.ask(pyproc.UploadRequest{Bucket: a.bucketSize, Bytes: a.wordBytes}); err != offload.ErrOnHost {
 		return err
 	}
 	return nil
@@ -76,8 +79,11 @@ func (a *averager) Upload() error {
 
 // TakeMean implements offload.Averager.
 func (a *averager) TakeMean(s offload.Scaling) (offload.Mean, error) {
-	request := pyproc.MeanRequest{Bucket: a.bucketSize, Fraction: s.Fraction, Count: s.Count, WithHash: s.WithHash}
-	request.Parts = []string{asPart(s.Exponents), asPart(s.Blocks), asPart(s.Means)}
+	request := pyproc.MeanRequest{Bucket: a.bucketSize, Bytes: a.wordBytes, Fraction: s.Fraction, Count: s.Count, WithHash: s.WithHash}
+	if a.hasSum {
+		s.Exponents = nil
+	}
+	request.Parts = []string{asPart(s.Exponents), asPart(s.Blocks), asPart(s.Carries)}
 	answer, err := a.ask(request)
 	if err != nil {
 		return offload.Mean{}, err
@@ -90,16 +96,36 @@ func (a *averager) TakeMean(s offload.Scaling) (offload.Mean, error) {
 	return offload.Mean{Totals: decodeNumbers[int64](answer.Parts[0]), SquaredNorm: exact.SumPairs(squares), Hash: answer.Hash}, nil
 }
 
+// FetchSum implements offload.Averager.
+func (a *averager) FetchSum() error {
+	if !a.hasSum {
+		return nil
+	}
+	_, err := a.send(pyproc.FetchSumRequest{}, nil)
+	return err
+}
+
+func (a *averager) send(request pyproc.Request, files []*os.File) (answer pyproc.Offloaded, err error) {
+	o := pyproc.CallOptions{Timeout: a.program.stepTimeout(), Files: files}
+	if err := a.executor.compute(context.Background(), request, &answer, o); err != nil {
+		return answer, a.source.explainFailure(fmt.Errorf("step %d: %w", a.step+1, err), a.step, updateShard)
+	}
+	return answer, nil
+}
+
+// ask sends a request that the GPU may decline, with the files that have the sum.
 func (a *averager) ask(request pyproc.Request) (answer pyproc.Offloaded, err error) {
 	if a.isOver.Load() {
 		return answer, offload.ErrOnHost
 	}
-	a.mu.Lock()
-	files := slices.AppendSeq([]*os.File{a.memory.File}, maps.Keys(a.inodes))
-	a.mu.Unlock()
-	o := pyproc.CallOptions{Timeout: a.program.stepTimeout(), Files: files}
-	if err := a.executor.compute(context.Background(), request, &answer, o); err != nil {
-		return answer, a.source.explainFailure(fmt.Errorf("step %d: %w", a.step+1, err), a.step, updateShard)
+	var files []*os.File
+	if !a.hasSum {
+		a.mu.Lock()
+		files = slices.AppendSeq([]*os.File{a.memory.File}, maps.Keys(a.inodes))
+		a.mu.Unlock()
+	}
+	if answer, err = a.send(request, files); err != nil {
+		return answer, err
 	}
 	if answer.Declined != "" {
 		a.followRefusal("the mean gradient", answer.Declined)

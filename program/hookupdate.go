@@ -85,16 +85,16 @@ func (k *keeper) raiseObjections() error {
 	return err
 }
 
+// checksUpdate tells whether a new process repeats an update. Step 0 is checked before members
+// compare what they have written. No state has a rehearsal's.
+func (k *keeper) checksUpdate(u training.Update) bool {
+	return !u.Rehearsal && (k.repeatsLostUpdate(u.Step) || u.Step == 0 || u.Last || k.source.program.isChecked(u.Step))
+}
+
 // applyUpdate makes an update, and repeats it if the step is checked.
 func (k *keeper) applyUpdate(ctx context.Context, u training.Update, request pyproc.UpdateRequest) (answer published, err error) {
 	p, grad := k.source.program, device.SharedFile(u.Device, u.Grad)
-	// Step 0 is checked before members compare what they have written. No state has a rehearsal's.
-	if !u.Rehearsal && (k.repeatsLostUpdate(u.Step) || u.Step == 0 || u.Last || p.isChecked(u.Step)) {
-		if u.WriteGrad != nil { // the second process reads the gradient from the host
-			if err := u.WriteGrad(); err != nil {
-				return answer, err
-			}
-		}
+	if k.checksUpdate(u) {
 		return k.updateTwice(ctx, request, grad)
 	}
 	request.HasMean = u.WriteGrad != nil

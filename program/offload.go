@@ -64,6 +64,6 @@ func (t *trust) end(text string) {
 }
 
 // asPart returns the memory of numbers as an attachment. They must not change until it is sent.
-func asPart[T int8 | int64 | float32](numbers []T) string {
+func asPart[T int8 | int32 | int64 | float32](numbers []T) string {
 	return unsafe.String((*byte)(unsafe.Pointer(unsafe.SliceData(numbers))), len(numbers)*int(unsafe.Sizeof(T(0))))
 }

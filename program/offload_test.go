@@ -67,7 +67,7 @@ func TestOffloadingChangesNoBit(t *testing.T) {
 	}{
 		{adamW, "exact32", []int{1, 2, 3}},
 		{adamW, "exact24", []int{3}},
-		{adamW, "exact64", []int{1}},
+		{adamW, "exact64", []int{1, 2, 3}},
 		{job.Optimizer{Name: job.OfProgram}, "exact32", []int{1, 2, 3}},
 		{job.Optimizer{Name: job.SGD, LR: 1e-3, Momentum: .9, Nesterov: true, WeightDecay: .1, Schedule: "linear", Groups: groups}, "exact32", []int{1}},
 		{job.Optimizer{Name: job.Lion, LR: 1e-4, Beta1: .9, Beta2: .99, WeightDecay: .1, Schedule: "constant", Clip: 1}, "exact32", []int{1}},
@@ -94,7 +94,7 @@ func TestOffloadingChangesNoBit(t *testing.T) {
 					t.Errorf("%d members: digest %s and norms %v, want %s and %v", members, got, norms, want, wantNorms)
 				}
 				means, updates := g[0].source.means.results.Load(), g[0].source.updates.results.Load()
-				if c.reduction != "exact64" && means < 8 || !o.What.HasOwnOptimizer() && updates != 8 {
+				if means < 8 || !o.What.HasOwnOptimizer() && updates != 8 {
 					t.Errorf("%d members: the GPU has computed %d means and %d updates of 8 steps", members, means, updates)
 				}
 			}

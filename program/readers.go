@@ -88,6 +88,24 @@ func (r *readers) takeBatch(ctx context.Context, request pyproc.ShardRequest) ([
 	return []*os.File{b.file}, nil
 }
 
+// peekNext follows takeBatch. It returns the file of the shard's next batch if that has been read,
+// and else nil. r may be nil.
+func (r *readers) peekNext(s ringleader.Shard) *os.File {
+	if r == nil {
+		return nil
+	}
+	if queue := r.findShard(s).queue; len(queue) > 1 {
+		select {
+		case <-queue[1].done:
+			if queue[1].err == nil {
+				return queue[1].file
+			}
+		default:
+		}
+	}
+	return nil
+}
+
 // awaitStream returns a batch of a stream, for takeBatch. Only its reader tells how many examples
 // it has, so a reader that dies is replaced.
 func (r *readers) awaitStream(ctx context.Context, step ringleader.Step, s ringleader.Shard, at checkpoints.Position) (*batch, error) {

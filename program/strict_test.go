@@ -44,7 +44,7 @@ func newStrictStudio(t *testing.T, counts bool) strictStudio {
 
 func (s strictStudio) openOnGPU(t *testing.T, o Options) *Program {
 	t.Helper()
-	o.Device = "cuda"
+	o.Device, o.What.Program.Corrections = "cuda", job.GPUDefault
 	p, err := s.open(t, o)
 	noError(t, err)
 	return p

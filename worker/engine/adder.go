@@ -44,6 +44,7 @@ func (l *lane) addShards(ctx context.Context, e *Engine, shards []ringleader.Sha
 		}
 	}
 	s.offloaded.trustTotals(words.Empty)
+	words.MayStay = s.alone && s.offloaded.knowsTotals()
 	added, err := l.adder.AddShards(ctx, e.step, shards, words, final)
 	switch {
 	case err == nil:

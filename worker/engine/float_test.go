@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
+	"github.com/ringleader-dev/ringleader/worker/training/offload"
 )
 
 // TestFloatSumsDependOnMembers shows that TestSameBits can fail: if gradients are summed as floats,
@@ -55,6 +56,8 @@ func (floatCodec) totalWords(*lane, int, int, []atomic.Int64) int64 { return 0 }
 func (floatCodec) writeMeanFused(*lane, device.F32, int, int64) (int64, float64, bool) {
 	return 0, 0, false
 }
+
+func (floatCodec) describeScaling() offload.Scaling { return offload.Scaling{} }
 
 func (floatCodec) addOutliers(*lane, bucket) (added, total int64) { return 0, 0 }
 

@@ -8,16 +8,22 @@ package pyproc
 // each bucket the inode of the file that has its sum, or 0.
 type UploadRequest struct {
 	Bucket int `json:"bucket"` // elements
+	Bytes  int `json:"bytes"`  // of a word
 }
 
 // MeanRequest completes the upload, and computes the mean. It has the files of an UploadRequest.
+// If the sum has stayed on the GPU, it has no further files and no exponents.
 type MeanRequest struct {
 	Bucket      int   `json:"bucket"`
+	Bytes       int   `json:"bytes"`
 	Fraction    int   `json:"fraction"`
 	Count       int64 `json:"count"`
 	WithHash    bool  `json:"with_hash"`
-	Attachments       // Exponents, Blocks and Means of offload.Scaling
+	Attachments       // Exponents, Blocks and Carries of offload.Scaling
 }
+
+// FetchSumRequest copies a sum that has stayed on the GPU to the words of its AddShardsRequest.
+type FetchSumRequest struct{}
 
 // LoadVectorsRequest copies the parameters and the moments from its further files to the GPU.
 type LoadVectorsRequest struct{}
@@ -47,6 +53,7 @@ type Offloaded struct {
 
 func (UploadRequest) Op() string        { return "upload" }
 func (MeanRequest) Op() string          { return "mean" }
+func (FetchSumRequest) Op() string      { return "fetch_sum" }
 func (LoadVectorsRequest) Op() string   { return "load_vectors" }
 func (SaveVectorsRequest) Op() string   { return "save_vectors" }
 func (HashVectorsRequest) Op() string   { return "hash_vectors" }

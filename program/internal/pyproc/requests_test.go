@@ -28,7 +28,7 @@ var allRequests = []Request{
 	StartRequest{}, DryRunRequest{}, RowsRequest{}, UpdateRequest{}, HashRequest{}, HashTablesRequest{}, DumpRequest{},
 	HashStateRequest{}, EvaluateHereRequest{}, LoadRequest{}, ConstantsRequest{}, EvaluateRequest{}, ExportRequest{},
 	EmbedUsersRequest{}, EmbedItemsRequest{},
-	UploadRequest{}, MeanRequest{}, LoadVectorsRequest{}, SaveVectorsRequest{}, HashVectorsRequest{}, UpdateVectorsRequest{},
+	UploadRequest{}, MeanRequest{}, FetchSumRequest{}, LoadVectorsRequest{}, SaveVectorsRequest{}, HashVectorsRequest{}, UpdateVectorsRequest{},
 }
 
 // pythonType is what testdata/requests.py says about a type.

@@ -79,6 +79,7 @@ class DrawnLane:
             **{"file": "/program.py", "source": source, "config": config, "seed": seed},
             **{"device": device, "recipe": config["custom_optimizer"], "sparse": False},
             **{"shards": SHARDS, "withheld": [], "project": "", "files": {}},
+            "corrections": ["", "gpu_default", "gpu_default cpu_tensors"][seed % 3],
         }
         self.config, self.program = config, Program(request, [])
         with pytest.MonkeyPatch.context() as patch:  # the draw before has used the device

@@ -48,6 +48,7 @@ class WorkerSum:
             "limit": 2.0**13,
             "bucket": BUCKET,
             "empty": True,
+            "stays": False,
         }
         self.begin_pass()
 

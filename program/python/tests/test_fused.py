@@ -16,7 +16,7 @@ from ringleader_lane.step.words import BLOCK
 torch = pytest.importorskip("torch")
 
 from ringleader_lane.torch import fusedcheck  # noqa: E402
-from ringleader_lane.torch.devicehash import hash_with_total  # noqa: E402
+from ringleader_lane.torch.devicehash import begin_hashes  # noqa: E402
 from ringleader_lane.torch.fused import Fused, Kernels, read_ptx  # noqa: E402
 from ringleader_lane.torch.fusedcheck import BUCKET, SWITCH, Trial, start_kernels  # noqa: E402
 from ringleader_lane.torch.mean import ROW, hash_vectors  # noqa: E402
@@ -80,7 +80,7 @@ def test_empty_and_unaligned_tensors() -> None:
     lists = [[], [memory[:0]], [memory[1:]], [memory[:0], memory[8:], memory[4:], memory[:0]]]
 
     def compute() -> list[Any]:
-        return [*map(hash_with_total, lists), hash_vectors([torch.zeros(0, device=GPU)])]
+        return [*(begin_hashes(x)() for x in lists), hash_vectors([torch.zeros(0, device=GPU)])]
 
     wanted = compute()
     assert start() == []
@@ -90,17 +90,25 @@ def test_empty_and_unaligned_tensors() -> None:
 LOST_ADDITION = (r"atom\.global\.add\.u64\s+%rd\d+,", "st.global.u64")
 HALF_A_WARP = (r"(mov\.u32\s+%r\d+), 16;", r"\1, 8;")
 FAULTS = [
-    ("add_shard", "2147483647", "2147483646"),  # the peak loses its last bit
-    ("add_shard", r"setp\.geu\.f32", "setp.ge.f32"),  # NaN fits
+    ("add_shard32", r"min\.s32", "max.s32"),  # the exponents are wrong
+    ("add_shard32", r"setp\.geu\.f32", "setp.ge.f32"),  # NaN fits
     (
-        "add_shard",
+        "add_shard32",
         r"cvt\.rni\.s32\.f32\s+(%r\d+), (%f\d+);",
         r"add.rn.f32 \2, \2, 0f3A000000; \g<0>",
     ),  # ties round up
-    ("add_shard", *HALF_A_WARP),
-    ("take_mean", *LOST_ADDITION),
-    ("take_mean", r"add\.rn\.f64", "max.f64"),
-    ("take_mean", r"setp\.lt\.s32", "setp.le.s32"),  # ignores the first carried block
+    ("add_shard32", *HALF_A_WARP),
+    (
+        "add_shard64",
+        r"cvt\.rni\.s64\.f64\s+%rd\d+, (%fd\d+);",
+        r"add.rn.f64 \1, \1, 0d3F50000000000000; \g<0>",
+    ),  # ties round up
+    ("add_shard64", *HALF_A_WARP),
+    ("take_mean64", *LOST_ADDITION),
+    ("take_mean64", r"cvt\.rn\.f64\.s64", "cvt.rn.f64.u64"),
+    ("take_mean32", *LOST_ADDITION),
+    ("take_mean32", r"add\.rn\.f64", "max.f64"),
+    ("take_mean32", r"setp\.lt\.s32", "setp.le.s32"),  # ignores the first carried block
     (
         "update_adam",
         r"div\.rn\.f32\s+(%f\d+), (%f\d+), (%f\d+);",
@@ -111,6 +119,7 @@ FAULTS = [
     ("update_momentum", r"setp\.gt\.f32", "setp.gtu.f32"),  # the sign of NaN
     ("sum_table", *LOST_ADDITION),
     ("weigh_rows", *HALF_A_WARP),
+    ("weigh_tails", r"ld\.global\.u8", "ld.global.s8"),
 ]
 
 
@@ -121,7 +130,8 @@ def test_the_check_finds_a_planted_fault(
     ptx = edit_kernel(name, pattern, replacement)
     monkeypatch.setattr(fusedcheck, "read_ptx", lambda: ptx)
     [note] = start()
-    assert note.endswith(f"wrong results for {name}")
+    # The tensors with rows have tails too.
+    assert note.endswith(f"wrong results for {'weigh_rows, ' * (name == 'weigh_tails')}{name}")
     assert Fused.kernels is None
 
 
@@ -173,8 +183,11 @@ SKIPPED = BUCKET << 24  # elements, more than 2^34
 # For each kernel: the elements of a thread block, and how much each leading argument grows with an
 # element. That is in bytes for a pointer.
 STRIDES = {
-    "add_shard": (2048, [4, 4, 4 / BLOCK, 4 / BLOCK, 1 / BLOCK, 8 / BLOCK, 1 / BLOCK]),
-    "take_mean": (4096, [4, 4, 8 / BLOCK, 4 / BLOCK, 0, 8 / BUCKET, 8 / 4096, 1 / BLOCK]),
+    "add_shard32": (2048, [4, 4, 4 / BLOCK, 1 / BLOCK, 1 / BLOCK, 8 / BLOCK, 1 / BLOCK]),
+    "add_shard64": (2048, [8, 4, 4 / BLOCK, 1 / BLOCK, 1 / BLOCK, 8 / BLOCK, 1 / BLOCK]),
+    "take_mean32": (4096, [4, 4, 8 / BUCKET, 8 / 4096, 1 / BLOCK, 0, 8 / BLOCK, 4 / BLOCK]),
+    "take_mean64": (4096, [4, 8, 8 / BUCKET, 8 / 4096, 1 / BLOCK]),
+    "weigh_tails": (256, [8, 0, 8, 8, 1]),
     "update_adam": (2048, [4, 4, 4, 4]),
     "update_momentum": (2048, [4, 4, 4]),
     "sum_table": (8 * ROW, [8 / ROW, 0, 4, 1 / ROW]),
@@ -204,6 +217,8 @@ class FarKernels(Kernels):
                 moved[len(strides)] = arguments[len(strides)] + SKIPPED  # the ends of the runs
             if name == "weigh_rows":
                 moved[2] = arguments[2] - 4 * SKIPPED  # the addresses of the tensors
+            if name == "weigh_tails":
+                moved[1] = arguments[1] - SKIPPED
         super().launch(name, threads, *moved)
 
 

@@ -5,9 +5,12 @@ from __future__ import annotations
 import collections
 import dataclasses
 import mmap
+import os
+import sys
 import types
-from collections.abc import Callable, Sequence
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
+from importlib.machinery import SourceFileLoader
 from typing import Any
 
 import numpy
@@ -15,12 +18,18 @@ import pytest
 from sums import Memory, WorkerSum
 
 from ringleader_lane.core import gpu
+from ringleader_lane.core.corrections import Corrections
 from ringleader_lane.core.errors import Refused
 from ringleader_lane.core.functions import split_loss
 from ringleader_lane.core.memory import KEYS, ROW
+from ringleader_lane.data.batches import LARGE, Batch, pack_batch
+from ringleader_lane.runtime.program import Program
+from ringleader_lane.server.lane import Lane
 from ringleader_lane.step.words import BLOCK, OneByOne, Range, Words
 
 torch = pytest.importorskip("torch")
+
+from draws import ask  # noqa: E402
 
 from ringleader_lane.torch import devicehash, senders  # noqa: E402
 from ringleader_lane.torch.bulk import (  # noqa: E402
@@ -31,7 +40,15 @@ from ringleader_lane.torch.bulk import (  # noqa: E402
 )
 from ringleader_lane.torch.fused import Fused, Kernels, read_ptx  # noqa: E402
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
-from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
+from ringleader_lane.torch.moving import (  # noqa: E402
+    MoveInLoss,
+    MoveStrays,
+    compute_on,
+    default_to_gpu,
+    move_batch,
+    move_in_update,
+)
+from ringleader_lane.torch.staging import Staging  # noqa: E402
 from ringleader_lane.torch.tensors import flat_bytes, hash_tensors  # noqa: E402
 from ringleader_lane.trainers.lightning.logs import Logged  # noqa: E402
 
@@ -84,7 +101,11 @@ class Layers:
     """A lane whose backward pass gives some of 12 parameters a gradient, the last one first."""
 
     def __init__(
-        self, monkeypatch: pytest.MonkeyPatch, empty: bool = True, used: Sequence[int] = range(12)
+        self,
+        monkeypatch: pytest.MonkeyPatch,
+        empty: bool = True,
+        used: Sequence[int] = range(12),
+        width: int = 4,
     ) -> None:
         monkeypatch.setattr(senders, "MIN_PIECE", 1)
         sizes = {f"p{i}": 1000 + i for i in range(12)}  # no block ends with a tensor
@@ -95,7 +116,7 @@ class Layers:
         self.gradient, self.words = TorchGradient(GPU, is_padded=False), Words()
         self.gradient.map_file(Memory(4 * self.size).send())
         self.gradient.arrange(parameters, sizes)
-        self.sum = WorkerSum(self.size, 4, numpy.zeros(-(-self.size // BLOCK)))
+        self.sum = WorkerSum(self.size, width, numpy.zeros(-(-self.size // BLOCK)))
         self.told: list[tuple[list[Range], Any, Any]] = []
         self.after_backward: Callable[[], Any] = lambda: None
         self.add(self.draw_shards(1))  # the process learns
@@ -113,12 +134,13 @@ class Layers:
             lambda: (loss.backward(), self.after_backward()), lambda _: None, [loss]
         )
 
-    def add(self, shards: Any) -> list[Any]:
-        self.words.begin({**self.sum.request, "empty": self.empty}, *self.sum.send())
+    def add(self, shards: Any, stays: bool = False) -> list[Any]:
+        request: Any = {**self.sum.request, "empty": self.empty, "stays": stays}
+        self.words.begin(request, *self.sum.send())
         found = []
         with self.gradient.add_to(self.words):
             for left, shard in zip(reversed(range(len(shards))), shards, strict=True):
-                self.gradient.tell_complete = None if left else self.tell
+                self.gradient.tell_complete = None if left or stays else self.tell
                 self.gradient.begin_shard(clear=False)
                 self.run_backward(shard)
                 self.gradient.hand_over()
@@ -144,12 +166,14 @@ ORDERS = {
 
 @pytest.mark.parametrize("empty", [True, False])
 @pytest.mark.parametrize("count", [1, 3])
-@pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.parametrize(
+    ("order", "width"), [*((o, 4) for o in ORDERS), ("shuffled, with gaps", 8)]
+)
 @pytest.mark.usefixtures("both_ways")
 def test_words_that_leave_early_are_complete(
-    monkeypatch: pytest.MonkeyPatch, count: int, empty: bool, order: str
+    monkeypatch: pytest.MonkeyPatch, count: int, empty: bool, order: str, width: int
 ) -> None:
-    lane = Layers(monkeypatch, empty, ORDERS[order])
+    lane = Layers(monkeypatch, empty, ORDERS[order], width)
     if not empty:
         lane.sum.words[:] = 0
     shards = lane.draw_shards(count)
@@ -165,6 +189,28 @@ def test_words_that_leave_early_are_complete(
         numpy.testing.assert_array_equal(totals[buckets], lane.sum.totals[buckets])
     assert told.max() == 1
     assert told.mean() > 0.5
+
+
+@pytest.mark.parametrize("width", [4, 8])
+@pytest.mark.usefixtures("both_ways")
+def test_a_sum_stays_until_it_is_fetched(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
+    lane = Layers(monkeypatch, width=width)
+    shards = lane.draw_shards(3)
+    lane.add(shards, stays=True)
+    assert (lane.sum.words == 77).mean() > 0.5  # the host has converted only outgrown blocks
+    lane.gradient.fetch_sum()
+    lane.sum.check(shards, lane.words.list_carries())
+    lane.add(shards)
+    with pytest.raises(RuntimeError, match="no longer has"):
+        lane.gradient.fetch_sum()
+
+
+@pytest.mark.usefixtures("both_ways")
+def test_the_limit_of_exact64(monkeypatch: pytest.MonkeyPatch) -> None:
+    lane = Layers(monkeypatch, width=8)
+    shards, limit = lane.draw_shards(2), numpy.float32(lane.sum.request["limit"])
+    shards[:, 3000] = numpy.nextafter(-limit, limit), -limit
+    assert [unfit["overflow"] for unfit in lane.add(shards)] == [-1, 3000]
 
 
 @pytest.mark.parametrize("element", [5, 3000, 7000, 12000])
@@ -315,12 +361,19 @@ LOSSES: dict[str, Callable[[Any], Any]] = {
 }
 
 
+@contextmanager
+def compute_by_default(device: Any) -> Iterator[None]:
+    with default_to_gpu(), MoveInLoss(device, trains=True):
+        yield
+
+
+@pytest.mark.parametrize("surround", [compute_on, compute_by_default])
 @pytest.mark.parametrize("name", LOSSES)
-def test_a_loss_of_a_cpu_works(name: str) -> None:
+def test_a_loss_of_a_cpu_works(name: str, surround: Any) -> None:
     y = torch.tensor([1.0, 3, 2, 5], requires_grad=True)
     moved = y.detach().cuda().requires_grad_()
     LOSSES[name](y).sum().backward()
-    with compute_on(GPU):
+    with surround(GPU):
         torch.autograd.backward(LOSSES[name](moved).sum())
     assert moved.grad.tolist() == y.grad.tolist()
 
@@ -346,9 +399,11 @@ def test_named_sums_of_any_type() -> None:
         split_loss((0, {**named, "d": torch.ones(2).cuda()}), "loss")
 
 
-def test_the_compiler_gets_one_graph() -> None:
+@pytest.mark.parametrize("surround", [compute_on, compute_by_default, lambda _: default_to_gpu()])
+def test_the_compiler_gets_one_graph(surround: Any) -> None:
     y = torch.ones(2, device=GPU)
-    with compute_on(GPU):
+    torch.compiler.reset()
+    with surround(GPU):
         compiled = torch.compile(lambda x: x.sin() + torch.ones(2), backend="eager", fullgraph=True)
         assert torch.equal(compiled(y), y.sin() + 1)
 
@@ -389,3 +444,146 @@ def test_sizes_stay_on_the_host(kind: str) -> None:
     rnn.cuda()
     with MoveStrays(GPU):
         torch.testing.assert_close(compute(torch.tensor([4, 2]).cuda()).cpu(), want)
+
+
+def test_the_default_changes_only_the_device() -> None:
+    torch.set_default_dtype(torch.float64)
+    try:
+        with default_to_gpu():
+            made = [torch.zeros(1), torch.tensor([0.5]), torch.as_tensor(numpy.ones(1))]
+            assert not torch.overrides.has_torch_function(made)
+            assert torch.ones(1, device="cpu").is_cpu
+        assert {(t.is_cuda, t.dtype) for t in made} == {(True, torch.float64)}
+        assert (torch.zeros(1).is_cpu, torch.zeros(1).dtype) == (True, torch.float64)
+    finally:
+        torch.set_default_dtype(torch.float32)
+
+
+PROGRAM = """
+import torch
+WEIGHTS, CALLS = torch.arange(3.0), []
+def dataset(config):
+    return [{"x": torch.randn(3)} for _ in range(32)]
+def model(config):
+    net = torch.nn.Sequential(torch.nn.Linear(3, 3), torch.nn.BatchNorm1d(3), torch.nn.Dropout())
+    net.register_buffer("calls", torch.zeros(()))
+    return net
+def optimizer(model, config):
+    return torch.optim.AdamW(model.parameters())
+def loss(model, batch, step):
+    y = model(batch.pop("x")) + torch.randn(3)
+    model.calls = model.calls + 1
+    CALLS.append(step)
+    if step == 3 and len(CALLS) == 1:
+        raise RuntimeError("cuDNN error")
+    return (y * WEIGHTS if step == 2 else y).square().sum()
+"""
+
+
+@pytest.fixture
+def mode_calls(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
+    """Gets each function that passes through one of our modes."""
+    calls: list[Any] = []
+    for mode in MoveStrays, torch.utils._device.DeviceContext:
+
+        def count(self: Any, func: Any, *rest: Any, plain: Any = mode.__torch_function__) -> Any:
+            calls.append(func)
+            return plain(self, func, *rest)
+
+        monkeypatch.setattr(mode, "__torch_function__", count)
+    return calls
+
+
+class Shards:
+    """A lane of PROGRAM in this process."""
+
+    def __init__(self, patch: pytest.MonkeyPatch, corrections: str) -> None:
+        for owner, name in (SourceFileLoader, "get_code"), (os, "putenv"), (sys, "argv"):
+            patch.setattr(owner, name, getattr(owner, name))  # the opening changes these
+        patch.setattr(os.environ, "__class__", type(os.environ))
+        patch.setattr(sys, "path", sys.path[:])
+        patch.setenv("RINGLEADER_FUSED_KERNELS", "0")
+        request: Any = {"file": "/program.py", "source": PROGRAM, "config": {}, "seed": 1}
+        request |= {"device": "cuda", "recipe": True, "sparse": False, "shards": 1, "files": {}}
+        request |= {"withheld": [], "project": "", "corrections": corrections}
+        self.program, self.told = Program(request, []), []
+        with patch.context() as opening:
+            opening.setattr(torch.cuda, "is_initialized", lambda: False)
+            self.program.open_network({"steps": 9, "steps_per_epoch": 3})
+        self.lane, self.program.tell = Lane(self.program), self.told.append
+        start: Any = {"name": "pytest", "alone": True, "restore": False, "fork": None}
+        summed = self.lane.start({**start, "job": "", "constants": {}})["summed"]
+        self.vector = Memory(4 * sum(t["shape"][0] for t in summed))
+
+    def compute(self, step: int) -> tuple[Any, bytes, int]:
+        """Returns the answer with the buffers, the gradient, and how often loss was called."""
+        self.program.module.CALLS.clear()
+        answer = self.lane.gradient(ask(0, step=step), self.vector.send())
+        return answer, self.vector.bytes[:], len(self.program.module.CALLS)
+
+
+def test_only_shards_with_strays_meet_a_mode(
+    monkeypatch: pytest.MonkeyPatch, mode_calls: list[Any]
+) -> None:
+    released = Shards(monkeypatch, "")
+    plain, stray = released.compute(1), released.compute(2)
+    assert F.linear in mode_calls
+    moving = Shards(monkeypatch, "gpu_default cpu_tensors")
+    assert (moving.compute(1), Corrections.relevant) == (plain, {"gpu_default"})
+    assert (moving.compute(2), Corrections.relevant) == (stray, {"gpu_default", "cpu_tensors"})
+
+    bare = Shards(monkeypatch, "gpu_default")
+    for _ in range(2):  # the process learns nothing
+        mode_calls.clear()
+        assert bare.compute(1) == plain
+        assert F.linear not in mode_calls
+        assert len(mode_calls) < 10  # the call of the backward pass
+        assert bare.compute(2) == (*stray[:2], 2)
+    [note] = [notice["note"] for notice in bare.told if "note" in notice]
+    assert "computed twice" in note
+
+
+def test_a_repetition_hides_no_other_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(RuntimeError, match="cuDNN error"):
+        Shards(monkeypatch, "gpu_default").compute(3)
+
+
+def test_only_the_programs_code_meets_a_mode_in_an_update(mode_calls: list[Any]) -> None:
+    p, stray = torch.ones(2, device=GPU, requires_grad=True), torch.ones(2)
+
+    def closure() -> None:
+        p.grad = p.detach() * stray
+
+    class Own(torch.optim.SGD):
+        def step(self) -> None:
+            p.data.sub_(stray)
+            super().step()
+
+    usual, hooked = torch.optim.SGD([p], 0.5), torch.optim.SGD([p], 0.5)
+    hooked.register_step_post_hook(lambda *_: p.data.sub_(stray))
+    with move_in_update(GPU):
+        usual.step(closure)
+        mode_calls.clear()
+        usual.step()
+        assert len(mode_calls) < 4  # the profiler's
+        hooked.step()
+        Own([p], 0.5).step()
+        assert (p * stray).tolist() == [-3, -3]
+    assert not torch.overrides.has_torch_function([p])
+
+
+def test_large_batches_are_read_ahead_into_pinned_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    reads, plain, staging = [], os.preadv, Staging()
+    monkeypatch.setattr(os, "preadv", lambda *given: (reads.append(1), plain(*given))[1])
+    values = [torch.randn(size) for size in (LARGE, LARGE, LARGE, 5)]
+    contents = [pack_batch(Batch(value, None)) for value in values]
+    files = [Memory(len(content)) for content in contents]
+    for file, content in zip(files, contents, strict=True):
+        file.bytes[:] = content
+    batches = []
+    for expected, taken, total in (0, 0, 1), (1, 2, 3), (3, 3, 3):
+        staging.expect_batch(files[expected].file.fileno())
+        batches.append(staging.take_batch(files[taken].send()).value)
+        assert len(reads) == total
+    assert all(map(torch.equal, batches, [values[0], *values[2:]]))
+    assert [t.is_pinned() for t in batches] == [True, True, False]

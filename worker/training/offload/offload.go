@@ -29,11 +29,11 @@ const (
 // ErrOnHost says that the GPU has done nothing, and that the host must do the work instead.
 var ErrOnHost = errors.New("the GPU leaves this work to the host")
 
-// Averager turns summed words of 32 bits into the mean gradient, which stays on the GPU. Its lane's
-// training.Adder must report exact totals for a sum that was empty.
+// Averager turns summed words of 32 or 64 bits into the mean gradient, which stays on the GPU. Its
+// lane's training.Adder must report exact totals for a sum that was empty.
 type Averager interface {
 	// BeginPass forgets the previous sum, and says where this step's mean should be computed.
-	BeginPass(step ringleader.Step, buckets, bucketSize int) Place
+	BeginPass(step ringleader.Step, buckets, bucketSize, wordBytes int) Place
 	// MarkSummed says that a bucket's sum is in a file, at the offset of its elements. It stays
 	// there until the next pass. MarkSummed does not block, and may be called during a shard.
 	MarkSummed(bucket int, file *os.File)
@@ -41,18 +41,21 @@ type Averager interface {
 	Upload() error
 	// TakeMean computes the mean once all buckets are marked. It may return ErrOnHost.
 	TakeMean(Scaling) (Mean, error)
+	// FetchSum writes the lane's words, if they have stayed on the GPU: see training.Words.MayStay.
+	FetchSum() error
 	// Distrust reports that the GPU and the host differ. From then on the host does the work.
 	Distrust(step ringleader.Step, difference string)
 }
 
-// Scaling describes how words become floats: see exact.FromBlocks.
+// Scaling describes how words become floats: see exact.FromBlocks. Words of 64 bits need only
+// Count: see exact.FromFixed.
 type Scaling struct {
 	Exponents []int8
 	Fraction  int
 	Count     int64
-	// Blocks lists the blocks that have carries, and Means has exact.BlockElements means for each.
-	Blocks []int64
-	Means  []float32
+	// Blocks lists the blocks that have carries, and Carries has exact.BlockElements for each.
+	Blocks  []int64
+	Carries []int32
 	// WithHash asks for Mean.Hash.
 	WithHash bool
 }

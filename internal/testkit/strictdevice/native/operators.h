@@ -25,7 +25,7 @@ inline const Names kNondeterministic = {
     "upsample_bilinear2d_backward",  "upsample_linear1d_backward",    "upsample_trilinear3d_backward"};
 
 // These take a number of the host as a tensor, although they are not tagged as pointwise.
-inline const Names kTakeNumbers = {"fill", "index_fill", "masked_fill", "_index_put_impl", "where"};
+inline const Names kTakeNumbers = {"fill", "floor_divide", "index_fill", "masked_fill", "_index_put_impl", "where"};
 
 // These write or return tensors, and launch nothing.
 inline const Names kBookkeeping = {"empty", "empty_strided", "empty_like", "resize", "set", "_coalesced",

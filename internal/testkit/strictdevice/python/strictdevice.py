@@ -3,6 +3,7 @@
 import ctypes
 import fcntl
 import os
+import struct
 from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
@@ -115,6 +116,7 @@ def install(torch: Any) -> None:
     cuda._cudart = Runtime()
     native._cuda_emptyCache = lambda: None
     allow_deep_copies(torch)
+    allow_default_type(torch)
 
     counts = strictcounts.Counts(os.environ.get("STRICT_DEVICE_COUNTS"))
 
@@ -128,6 +130,16 @@ def install(torch: Any) -> None:
         counts.on_wait = lambda: follow_plan(Path(plan))
     if counts.path or plan:
         library.set_counter(counts.callback)
+
+
+def allow_default_type(torch: Any) -> None:
+    """set_default_tensor_type refuses a type that is marked as CUDA's, and otherwise works.
+
+    In the type's C struct, that flag follows the pointers to its dtype and its layout.
+    """
+    kind, pointers = torch.cuda.FloatTensor, struct.pack("PP", id(torch.float32), id(torch.strided))
+    at = ctypes.string_at(id(kind), type.__basicsize__).index(pointers + b"\1") + len(pointers)
+    ctypes.c_bool.from_address(id(kind) + at).value = False
 
 
 def allow_deep_copies(torch: Any) -> None:

@@ -92,6 +92,7 @@ def test_accepts_numbers_and_indices_of_the_host() -> None:
     x = torch.arange(3.0, device=GPU) * torch.tensor(2.0)
     x[torch.tensor([0])] = 7
     assert x[torch.tensor([2, 0])].tolist() == [4, 7]
+    assert (8 // x).tolist() == [1, 4, 2]
 
 
 def test_refuses_nondeterministic_operators_when_asked() -> None:

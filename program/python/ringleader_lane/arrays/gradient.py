@@ -10,13 +10,15 @@ from typing import Any
 import numpy
 
 from ..core.memory import KEYS, hash_memory
-from ..step.devicesum import Kernel
+from ..step.devicesum import Format, Kernel, Report, list_powers
 from ..step.gradient import Gradient
-from ..step.words import BLOCK, LARGE, Range
+from ..step.words import BLOCK, LARGE, MAX_EXPONENT, Range
 
 
 class ArrayGradient(Gradient):
     """Is also the Kernel of its sum on a GPU. A gradient comes whole, so blocks are always all."""
+
+    WIDTHS = (4,)  # JAX has no int64 unless the program turns it on
 
     def __init__(self, on_gpu: bool) -> None:
         super().__init__(on_host=not on_gpu)
@@ -69,15 +71,18 @@ class ArrayGradient(Gradient):
     def store(self) -> None:
         self.floats[:] = self.vector
 
-    def open_kernel(self) -> Kernel:
+    def open_kernel(self, width: int) -> Kernel:
         return self
 
-    def begin(self, scales: Any, limit: float) -> None:
-        self.scales, self.limit = self.xp.asarray(scales), numpy.float32(limit)
-        self.sums = self.xp.zeros((len(scales), BLOCK), "int32")
-        self.peak = self.xp.zeros(len(scales), "int32")
+    def begin(self, form: Format) -> None:
+        scales = list_powers(form.fraction)[form.exponents].astype(numpy.float32)
+        self.scales, self.limit = self.xp.asarray(scales), numpy.float32(form.limit)
+        self.bucket = form.bucket
 
-    def add(self, blocks: slice) -> None:
+    def add(self, blocks: slice, is_first: bool) -> None:
+        if is_first:
+            self.sums = self.xp.zeros((len(self.scales), BLOCK), "int32")
+            self.peak = self.xp.zeros(len(self.scales), "int32")
         with numpy.errstate(all="ignore"):
             self.sums, largest, self.fits = self.compile(add_blocks)(
                 self.xp, self.sums, self.vector, self.scales, self.limit
@@ -95,9 +100,11 @@ class ArrayGradient(Gradient):
     def send(self, runs: list[slice], to: Any) -> None:
         to[:] = numpy.asarray(self.sums).reshape(-1)
 
-    def receive(self) -> list[tuple[Any, Any]]:
-        totals = self.sums.sum(axis=1, dtype="int32")
-        return [(numpy.asarray(self.peak).view("float32"), numpy.asarray(totals))]
+    def receive(self) -> Report:
+        by_block = numpy.asarray(self.sums.sum(axis=1, dtype="int32"))
+        totals = numpy.add.reduceat(by_block, range(0, len(by_block), self.bucket), dtype="int64")
+        seen = numpy.minimum((numpy.asarray(self.peak) >> 23) - 126, MAX_EXPONENT)
+        return Report(totals, seen.astype(numpy.int8), not numpy.asarray(self.fits).all())
 
 
 def is_flat(array: Any) -> bool:

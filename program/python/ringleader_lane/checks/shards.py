@@ -6,24 +6,45 @@ import os
 from typing import TYPE_CHECKING, cast
 
 from ..core.messages import ShardAnswer, ShardRequest, ShardsAnswer, ShardsRequest
+from ..data.batches import map_batch
 from ..runtime.program import Program
 from ..step.words import OneByOne, Range, Words
 from .nonfinite import blame_examples
 
 if TYPE_CHECKING:
     from ..torch.program import TorchProgram
+    from ..torch.staging import Staging
 
 
 class Shards:
     def __init__(self, program: Program) -> None:
         self.program = program
         self.words: Words | None = None  # None: no request has needed them yet
+        self.staging: Staging | None = None
 
-    def compute(self, request: ShardRequest, batch: int | None) -> ShardAnswer:
-        """Hands over the gradient of a shard. batch is the file from a reader, if there is one."""
-        answer = self.program.add_gradient(request, self.program.load_batch(request, batch))
+    def compute(
+        self, request: ShardRequest, file: int | None, following: int | None = None
+    ) -> ShardAnswer:
+        """Hands over the gradient of a shard.
+
+        file has its batch if a reader has written that, and following the batch after it.
+        """
+        staging = self.open_staging()
+        batch = self.program.load_batch(request, file, staging.take_batch if staging else map_batch)
+        if staging and following is not None:
+            staging.expect_batch(following)
+        answer = self.program.add_gradient(request, batch)
         blame_examples(self.program, request, answer)
         return answer
+
+    def open_staging(self) -> Staging | None:
+        """Returns None unless the program computes with PyTorch on a GPU."""
+        program = self.program
+        if not self.staging and program.device == "cuda" and not program.functions.has_arrays():
+            from ..torch.staging import Staging
+
+            self.staging = Staging()
+        return self.staging
 
     def add_to_words(
         self, request: ShardsRequest, words: int, tally: int, *files: int
@@ -55,11 +76,12 @@ class Shards:
         for place, shard in enumerate(request["shards"]):
             if words.is_stopped():
                 raise OneByOne("the worker has given up the step")
-            # A GPU copies early for a worker that is alone too.
-            if place == len(request["shards"]) - 1 and (request["early"] or gradient.device_sum):
+            # A GPU copies early even if the worker does not ask for it.
+            copies = gradient.device_sum and not gradient.device_sum.stays
+            if place == len(request["shards"]) - 1 and (request["early"] or copies):
                 gradient.tell_complete = self.tell_complete
             shard["attached"] = request["attached"][place : place + 1]
-            result = self.compute(shard, batches.pop(place, None))
+            result = self.compute(shard, batches.pop(place, None), batches.get(place + 1))
             attached += [result.pop("attached", [b""])[0], self.read_statistics()]
             results.append(cast(ShardAnswer, result | words.finish_shard()))
         return results, attached

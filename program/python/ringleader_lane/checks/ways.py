@@ -76,6 +76,7 @@ def matches_usual_way(
             "limit": 0,
             "bucket": blocks * BLOCK,
             "empty": True,
+            "stays": False,
         },
         "batches": [],
         "early": False,

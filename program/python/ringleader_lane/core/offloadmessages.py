@@ -7,13 +7,14 @@ from typing import TypedDict
 
 class UploadRequest(TypedDict):
     bucket: int
+    bytes: int
 
 
 class MeanRequest(UploadRequest):
     fraction: int
     count: int
     with_hash: bool
-    attached: list[bytearray]  # the exponents, the blocks that have carries, and their means
+    attached: list[bytearray]  # the exponents, the blocks that have carries, and their carries
 
 
 class UpdateVectorsRequest(TypedDict):

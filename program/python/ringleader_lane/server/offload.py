@@ -37,9 +37,13 @@ class Offloading:
         network = self._follow_gradient(gradient)
         return decline_on_error(lambda: network.gradient.upload_sums(request, board, sums))
 
-    def mean(self, request: MeanRequest, gradient: int, board: int, *sums: int) -> Offloaded:
+    def mean(self, request: MeanRequest, gradient: int, *files: int) -> Offloaded:
         network = self._follow_gradient(gradient)
-        return decline_on_error(lambda: network.gradient.take_mean(request, board, sums))
+        return decline_on_error(lambda: network.gradient.take_mean(request, *files))
+
+    def fetch_sum(self, _: Empty, gradient: int) -> Offloaded:
+        self._follow_gradient(gradient).gradient.fetch_sum()
+        return {}
 
     def load_vectors(self, _: Empty, gradient: int, *files: int) -> Offloaded:
         network = self._follow_gradient(gradient)

@@ -1,62 +1,92 @@
-"""Sums gradients on a GPU, as words of exact32: see allreduce/exact/block.go for the formulas.
+"""Sums gradients on a GPU, as words of 32 or 64 bits: see the Go package exact for the formulas.
 
-A step then copies one vector of words to the host, whatever its number of shards. Only operators
-whose results IEEE 754 fixes are used, so the words are those of words.c.
+A step then copies one vector of words to the host, whatever its number of shards, and a worker that
+trains alone copies none. Only operators whose results IEEE 754 fixes are used, so the words are
+those of words.c.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import numpy
 
 from .words import BLOCK, Range, Words, list_gaps
 
+FIXED_FRACTION = 48  # see exact.FractionBits
+
+
+class Format(NamedTuple):
+    """An element x of a block with the exponent e is the word round(x * 2^(fraction - e))."""
+
+    exponents: Any  # an int8 for each block
+    fraction: int
+    limit: float  # that the magnitude of a word must not reach before it is rounded
+    bucket: int  # blocks
+
+
+class Report(NamedTuple):
+    """What a device knows of its words. It is valid for the blocks that have been sent."""
+
+    totals: Any  # by bucket; exact with PyTorch, and at least right mod 2^32 otherwise
+    seen: Any  # by block: the exponent of the largest magnitude so far
+    has_left: bool  # the last add has left some block of the last send
+
 
 class Kernel(Protocol):
     """The part of a sum that computes on the device. blocks is a slice of all blocks."""
 
-    def begin(self, scales: Any, limit: float) -> None:
-        """Sets the words to 0. scales has a float32 for each block."""
+    def begin(self, form: Format) -> None: ...
 
-    def add(self, blocks: slice) -> None:
-        """Adds those blocks of the gradient whose scaled magnitudes are below the limit."""
+    def add(self, blocks: slice, is_first: bool) -> None:
+        """Adds those blocks of the gradient that are below the limit. is_first: it adds to 0."""
 
     def read_left(self, blocks: slice) -> tuple[Any, Any]:
         """Returns the numbers of the blocks that add has left, and BLOCK elements for each."""
 
     def send(self, runs: list[slice], to: Any) -> None:
-        """Begins to copy words to their places in a vector of the worker's memory."""
+        """Begins to copy words to their places in a vector of the worker's memory, if given."""
 
-    def receive(self) -> list[tuple[Any, Any]]:
-        """Waits for send. Returns each run's largest magnitudes and totals, by block.
+    def receive(self) -> Report:
+        """Waits for send."""
 
-        The totals are exact with PyTorch, and at least right mod 2^32 otherwise.
-        """
+
+def list_powers(fraction: int) -> Any:
+    """Returns 2^(fraction - e) for each exponent e, at the index of its byte."""
+    return numpy.ldexp(1.0, fraction - numpy.arange(256).astype(numpy.int8).astype(int))
 
 
 class DeviceSum:
-    """The sum over the shards of one request. The host adds the blocks that need carries."""
+    """The sum over the shards of one request. The host converts the blocks that need carries."""
 
     def __init__(self, kernel: Kernel, words: Words, room: Any) -> None:
-        """room has as many int32 as there are words, which pass through it unless the sum is new."""
-        self.kernel, self.words, self.fraction = kernel, words, words.sum.fraction
-        self.scales = numpy.ldexp(1.0, self.fraction - words.exponents.astype(int))
-        self.limit = 2.0**self.fraction - 0.5
-        self.target = words.array if words.request["empty"] else room
+        """room has 4 bytes for each word. The words pass through it unless the sum is new."""
+        self.kernel, self.words, self.stays = kernel, words, words.request["stays"]
+        self.blocks, s = len(words.exponents), words.sum
+        form = Format(words.exponents, s.fraction, 2.0**s.fraction - 0.5, s.bucket // BLOCK)
+        if s.bytes == 8:
+            zeros, limit = numpy.zeros(self.blocks, numpy.int8), s.limit * 2.0**FIXED_FRACTION
+            form = Format(zeros, FIXED_FRACTION, limit, form.bucket)
+        self.target: Any = None if self.stays else words.array
+        if not words.request["empty"]:
+            self.target = room.view("int32") if s.bytes == 4 else numpy.empty_like(words.array)
+        self.counted = numpy.zeros_like(words.totals)  # the device's part of those totals
         self.outgrown: list[tuple[Any, Any]] = []  # numbers and elements of blocks
+        self.converted: list[tuple[Any, Any]] = []  # their numbers and words, if the sum stays
         self.sent: list[Range] = []  # runs of blocks that were sent early, ascending
-        self.unsent = [slice(0, len(self.scales))]  # the other blocks, in runs
+        self.unsent = [slice(0, self.blocks)]  # the other blocks, in runs
         self.flying: list[slice] = []  # runs that were sent early, and not yet received
         self.complete: list[Range] = []  # all that send_early has got
+        self.is_first = True  # no shard has ended
         self.is_finite = True  # no block so far has NaN or infinity
-        kernel.begin(self.scales.astype(numpy.float32), self.limit)
+        kernel.begin(form)
 
     def add_gradient(self) -> None:
         """Adds what has not been sent of a shard's gradient."""
         for blocks in self.unsent:
-            self.kernel.add(blocks)
+            self.kernel.add(blocks, self.is_first)
+        self.is_first = False
         self.receive_early()
         for blocks in self.unsent:
             self.keep_left(blocks)
@@ -65,9 +95,11 @@ class DeviceSum:
         numbers, elements = self.kernel.read_left(blocks)
         if not len(numbers):
             return
-        largest = abs(elements).max(1)
+        largest, s = numpy.maximum(elements.max(1), -elements.min(1)), self.words.sum
         self.is_finite &= bool(numpy.isfinite(largest).all())
-        limits = 2.0 ** (2 * self.fraction - 1) / self.scales[numbers]  # of exact.SplitOutlier
+        limits = s.limit
+        if s.bytes == 4:  # those of exact.SplitOutlier
+            limits = numpy.ldexp(0.5, s.fraction + self.words.exponents[numbers].astype(int))
         unfit = [bad.argmax() for bad in (numpy.isnan(largest), largest >= limits) if bad.any()]
         for place in unfit:
             self.words.mark_unfit(elements[place].ctypes.data, int(numbers[place]) * BLOCK)
@@ -88,7 +120,7 @@ class DeviceSum:
         self.sent = sorted(self.sent + [(b.start, b.stop - b.start) for b in self.flying])
         self.unsent = self.list_other_blocks(self.sent)
         for blocks in self.flying:
-            self.kernel.add(blocks)
+            self.kernel.add(blocks, self.is_first)
         if self.flying:
             self.kernel.send(self.flying, self.target)
 
@@ -99,7 +131,7 @@ class DeviceSum:
         """
         size = self.words.sum.bucket // BLOCK
         incomplete: list[Range] = []  # runs of blocks
-        waits = numpy.zeros(-(-len(self.scales) // size), bool)  # by bucket
+        waits = numpy.zeros(-(-self.blocks // size), bool)  # by bucket
         for at, n in list_gaps(self.complete, 0, self.words.size):
             first = at // BLOCK
             end = -(-(at + n) // BLOCK)
@@ -110,35 +142,49 @@ class DeviceSum:
         return [b for b in runs if not waits[b.start // size : -(-b.stop // size)].all()]
 
     def list_other_blocks(self, runs: list[Range]) -> list[slice]:
-        return [slice(at, at + n) for at, n in list_gaps(runs, 0, len(self.scales))]
+        return [slice(at, at + n) for at, n in list_gaps(runs, 0, self.blocks)]
 
     def receive_early(self) -> None:
-        runs, self.flying = self.flying, []
-        received = self.kernel.receive() if runs else []
-        for blocks, (largest, totals) in zip(runs, received, strict=True):
-            if not (largest * self.scales[blocks] < self.limit).all():
+        if runs := self.flying:
+            self.flying, report = [], self.kernel.receive()
+            for blocks in runs if report.has_left else ():
                 self.keep_left(blocks)
-            self.take_words(blocks, largest, totals)
+            self.take_words(runs, report)
 
     def finish(self) -> None:
         if self.unsent:
             self.kernel.send(self.unsent, self.target)
-            for blocks, report in zip(self.unsent, self.kernel.receive(), strict=True):
-                self.take_words(blocks, *report)
+            self.take_words(self.unsent, self.kernel.receive())
 
-    def take_words(self, blocks: slice, largest: Any, totals: Any) -> None:
+    def take_words(self, runs: list[slice], report: Report) -> None:
         """Completes the worker's words of blocks that have arrived."""
-        words, places = self.words, slice(blocks.start * BLOCK, blocks.stop * BLOCK)
-        if self.target is not words.array:
-            words.array[places] += self.target[places]
-        words.count_blocks(blocks.start, largest, totals)
-        for numbers, elements in self.outgrown:
-            inside = (blocks.start <= numbers) & (numbers < blocks.stop)
-            rows, values = numbers[inside].astype(numpy.int64), elements[inside]
-            whole = int((rows < words.size // BLOCK).sum())
-            words.add_rows(values.ctypes.data, 0, BLOCK, rows.ctypes.data, whole)
-            if whole < len(rows):  # the vector ends within its last block
-                words.add(values[whole].ctypes.data, int(rows[whole]) * BLOCK, words.size % BLOCK)
+        words = self.words
+        words.totals += report.totals - self.counted
+        self.counted[:] = report.totals
+        for blocks in runs:
+            if words.sum.bytes == 4:
+                numpy.maximum(words.seen[blocks], report.seen[blocks], out=words.seen[blocks])
+            if not words.request["empty"]:
+                places = slice(blocks.start * BLOCK, blocks.stop * BLOCK)
+                words.array[places] += self.target[places]
+            for numbers, elements in self.outgrown:
+                inside = (blocks.start <= numbers) & (numbers < blocks.stop)
+                self.add_outgrown(numbers[inside].astype(numpy.int64), elements[inside])
+
+    def add_outgrown(self, numbers: Any, elements: Any) -> None:
+        """Converts blocks in the worker's words, which are only room to work in if the sum stays."""
+        words, whole = self.words, int((numbers < self.words.size // BLOCK).sum())
+        rows = words.array[: words.size // BLOCK * BLOCK].reshape(-1, BLOCK)
+        rest = words.array[rows.size :]  # if the vector ends within its last block
+        if self.stays:
+            rows[numbers[:whole]] = rest[:] = 0
+        words.add_rows(elements.ctypes.data, 0, BLOCK, numbers.ctypes.data, whole)
+        if whole < len(numbers):
+            words.add(elements[whole].ctypes.data, rows.size, len(rest))
+        if self.stays:
+            converted = numpy.zeros(elements.shape, rows.dtype)
+            converted[:whole], converted[whole:, : len(rest)] = rows[numbers[:whole]], rest
+            self.converted.append((numbers, converted))
 
 
 def list_runs(flags: Any) -> list[slice]:

@@ -22,6 +22,8 @@ class Gradient(abc.ABC):
     only room to work in, and a large tensor on the host need not pass through it.
     """
 
+    WIDTHS: tuple[int, ...]  # the bytes of the words that the library can sum on a GPU
+
     def __init__(self, on_host: bool) -> None:
         self.on_host, self.file = on_host, SharedFile()
         self.floats: Any = numpy.empty(0, numpy.float32)  # the worker's vector
@@ -47,8 +49,8 @@ class Gradient(abc.ABC):
         """Surrounds the shards whose gradients are added to words."""
         self.words, self.added = words, []
         try:
-            if not self.on_host and words.sum.bytes == 4:
-                self.device_sum = DeviceSum(self.open_kernel(), words, self.floats.view("int32"))
+            if not self.on_host and words.sum.bytes in self.WIDTHS:
+                self.device_sum = DeviceSum(self.open_kernel(words.sum.bytes), words, self.floats)
                 words.unwritten.clear()  # the device overwrites them
             else:
                 self.large = self.list_large() if self.on_host else []
@@ -100,8 +102,8 @@ class Gradient(abc.ABC):
         """Returns the tensors that the coming shards add to the words themselves, ascending."""
 
     @abc.abstractmethod
-    def open_kernel(self) -> Kernel:
-        """Returns what sums on the GPU."""
+    def open_kernel(self, width: int) -> Kernel:
+        """Returns what sums words of this many bytes on the GPU."""
 
     @abc.abstractmethod
     def store(self) -> None:

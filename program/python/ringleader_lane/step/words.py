@@ -151,15 +151,6 @@ class Words:
         self.array[at : at + self.unwritten.pop(at, 0)] = 0
         self.library.add_rows(self.pointer, address, at, width, rows, count)
 
-    def count_blocks(self, first: int, largest: Any, totals: Any) -> None:
-        """Accounts for blocks of exact32 that a GPU has summed: see devicesum.Kernel.receive."""
-        size, end = self.sum.bucket // BLOCK, first + len(totals)
-        starts = numpy.arange(first // size * size, end, size).clip(first) - first
-        buckets = self.totals[first // size :][: len(starts)]
-        buckets += numpy.add.reduceat(totals, starts, dtype=numpy.int64)
-        exponents = numpy.minimum((largest.view(numpy.int32) >> 23) - 126, MAX_EXPONENT)
-        numpy.maximum(self.seen[first:end], exponents.astype(numpy.int8), out=self.seen[first:end])
-
     def mark_unfit(self, address: int, at: int) -> None:
         """Records the elements that keep a block from being added. No word changes."""
         self.library.add_range(self.pointer, address, at, min(BLOCK, self.size - at), ADD)

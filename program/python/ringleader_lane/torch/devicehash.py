@@ -8,17 +8,18 @@ times weigh(i), mod 2^64. That is linear, so each word has a weight of its own.
 from __future__ import annotations
 
 import functools
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 import numpy
 import torch
 
 from ..core.memory import KEYS, ROW
-from .bulk import CPU, transfer_tensors
-from .fused import WARP, Fused
+from .bulk import CPU, transfer_tensors, upload_numbers, view_bytes
+from .fused import WARP, Fused, Kernels
 
 ROW_BYTES = 8 * ROW
+PLAIN = {torch.Tensor, torch.nn.Parameter}
 GROUP = 1 << 14  # rows that are hashed at a time. They need twice their memory.
 
 
@@ -31,6 +32,7 @@ class Plan(NamedTuple):
     tails: torch.Tensor  # by byte of a tail: its weight
     ends: torch.Tensor  # of each tensor's tail, then of its rows, then of the total, in all terms
     owners: torch.Tensor  # by row: the number of its tensor
+    tail_owners: torch.Tensor  # the same by byte of a tail
 
 
 def weigh(first: int, count: int) -> Any:
@@ -50,48 +52,70 @@ def make_plan(sizes: tuple[tuple[int, int], ...], device: torch.device) -> Plan:
         numpy.concatenate([weigh(0, tail) for tail in tails]),
         numpy.cumsum([0, *tails, *rows, rows.sum()]),
         numpy.arange(len(rows)).repeat(rows),
+        numpy.arange(len(rows)).repeat(tails),
     )
     return Plan(*transfer_tensors([torch.from_numpy(a) for a in arrays], device))
 
 
-def hash_on_device(memories: Sequence[torch.Tensor]) -> list[int]:
-    """Returns the hash of each vector of uint8, as a signed number. It waits once."""
-    return hash_with_total(memories, wants_total=False)[0]
+def begin_hashes(
+    tensors: Sequence[torch.Tensor], wants_total: bool = True
+) -> Callable[[], tuple[list[int], int]]:
+    """Launches the hashing of dense tensors. Only a call of the result waits for the GPU.
 
-
-def hash_with_total(
-    memories: Sequence[torch.Tensor], wants_total: bool = True
-) -> tuple[list[int], int]:
-    """Also returns the sum of all words in rows, or 0 without wants_total.
-
-    The weight of such a word is even, so the hashes miss a flip of its highest bits, such as the
-    sign of a float. They cannot change, because workers of different versions compare them.
+    That returns the hash of each tensor, as a signed number, and the sum of all words in rows, or 0
+    without wants_total. The weight of such a word is even, so the hashes miss a flip of its highest
+    bits, such as the sign of a float. They cannot change, because workers of different versions
+    compare them.
     """
-    if not memories:
-        return [], 0
-    sizes = [
-        divmod(len(m), ROW_BYTES) if m.storage_offset() % 8 == 0 else (0, len(m)) for m in memories
-    ]
-    plan = make_plan(tuple(sizes), memories[0].device)
-    tails = [m[rows * ROW_BYTES :] for m, (rows, _) in zip(memories, sizes, strict=True)]
-    terms = [plan.ends[:1], torch.cat(tails) * plan.tails]
-    counts = [rows for rows, _ in sizes]
+    if not tensors:
+        return lambda: ([], 0)
+    sizes = tuple(
+        (0, t.nbytes) if t.storage_offset() * t.itemsize % 8 else divmod(t.nbytes, ROW_BYTES)
+        for t in tensors
+    )
+    plan = make_plan(sizes, tensors[0].device)
     # A subclass of Tensor may have no memory of its own, so only operators can read it.
-    if Fused.kernels and all(type(m) is torch.Tensor for m in memories):
-        addresses = numpy.array([m.data_ptr() for m in memories], numpy.int64)
-        bases = addresses - numpy.cumsum([0, *counts[:-1]]) * ROW_BYTES  # outlives the wait below
-        uploaded = torch.from_numpy(bases).to(plan.rows.device, non_blocking=True)
-        count = sum(counts)
-        outputs = plan.rows.new_empty(2, count).unbind()
-        inputs = (uploaded, plan.owners, plan.columns, plan.kinds, plan.rows)
-        Fused.kernels.launch("weigh_rows", count * WARP, *outputs, *inputs, count)
-        terms += outputs
+    if Fused.kernels and PLAIN.issuperset(map(type, tensors)):
+        terms = weigh_with_kernels(Fused.kernels, tensors, sizes, plan)
     else:
-        terms += weigh_groups(group_rows(memories, counts), plan, wants_total)
-    ends = plan.ends if wants_total else plan.ends[:-1]
-    sums = numpy.diff(torch.cat(terms).cumsum(0).index_select(0, ends).to(CPU).numpy())
-    hashes: list[int] = sums[: 2 * len(sizes)].reshape(2, -1).sum(0).tolist()
-    return hashes, int(sums[-1]) if wants_total else 0
+        memories, counts = list(map(view_bytes, tensors)), [rows for rows, _ in sizes]
+        tails = [m[rows * ROW_BYTES :] for m, rows in zip(memories, counts, strict=True)]
+        in_rows = weigh_groups(group_rows(memories, counts), plan, wants_total)
+        terms = torch.cat([plan.ends[:1], torch.cat(tails) * plan.tails, *in_rows])
+    ends = terms.cumsum(0).index_select(0, plan.ends if wants_total else plan.ends[:-1])
+
+    def read_hashes() -> tuple[list[int], int]:
+        sums = numpy.diff(ends.to(CPU).numpy())
+        hashes = sums[: 2 * len(sizes)].reshape(2, -1).sum(0).tolist()
+        return hashes, int(sums[-1]) if wants_total else 0
+
+    return read_hashes
+
+
+def weigh_with_kernels(
+    kernels: Kernels,
+    tensors: Sequence[torch.Tensor],
+    sizes: Sequence[tuple[int, int]],
+    plan: Plan,
+) -> torch.Tensor:
+    """Returns 0, the terms of all tails and of all rows, and the plain sums of the rows.
+
+    The kernels get addresses, since a view of each tensor would take longer than they do.
+    """
+    rows, tails = numpy.array(sizes).T
+    addresses = numpy.array([t.data_ptr() for t in tensors], numpy.int64)
+    row_bases = addresses - (rows.cumsum() - rows) * ROW_BYTES
+    tail_bases = addresses + rows * ROW_BYTES - (tails.cumsum() - tails)
+    bases = upload_numbers(numpy.concatenate([row_bases, tail_bases]), "int64", plan.rows.device)
+    count, length = len(plan.rows), len(plan.tails)
+    terms = plan.rows.new_zeros(1 + length + 2 * count)
+    _, of_tails, of_rows, totals = terms.split([1, length, count, count])
+    inputs = (bases, plan.owners, plan.columns, plan.kinds, plan.rows)
+    kernels.launch("weigh_rows", count * WARP, of_rows, totals, *inputs, count)
+    kernels.launch(
+        "weigh_tails", length, of_tails, bases[len(rows) :], plan.tail_owners, plan.tails, length
+    )
+    return terms
 
 
 def weigh_groups(

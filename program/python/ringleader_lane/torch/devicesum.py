@@ -10,12 +10,14 @@ from typing import Any
 import numpy
 import torch
 
-from ..step.words import BLOCK
-from .bulk import CPU, transfer_tensors
+from ..step.devicesum import Format, Report, list_powers
+from ..step.words import BLOCK, MAX_EXPONENT
+from .bulk import CPU, transfer_tensors, upload_numbers
 from .fused import WARP, Fused
 from .tensors import wrap_memory
 
 CHUNK = 1 << 16  # blocks that are converted at a time, so that temporary tensors stay small
+WORDS = {4: torch.int32, 8: torch.int64}  # by their bytes
 READ_ONLY = 8  # cudaHostRegisterReadOnly
 
 
@@ -56,30 +58,30 @@ class Pin:
 class TorchKernel:
     """Implements step.devicesum.Kernel for a vector of whole blocks."""
 
-    def __init__(self, vector: torch.Tensor, pins: tuple[Pin, Pin, Pin]) -> None:
-        """pins are for the worker's floats, for its words and for the report."""
+    def __init__(self, vector: torch.Tensor, width: int, pins: tuple[Pin, Pin, Pin]) -> None:
+        """A word has width bytes. pins are for the worker's floats, its words and the report."""
         self.device, self.blocks, self.pins = vector.device, vector.view(-1, BLOCK), pins
-        self.sums = torch.zeros_like(self.blocks, dtype=torch.int32)
-        # The bits of each block's largest magnitude so far. They have its order, and NaN is larger.
-        self.peak = self.sums.new_empty(len(self.blocks))
-        self.left = torch.empty_like(self.peak, dtype=torch.bool)
+        count = len(self.blocks)
+        self.sums = torch.zeros_like(self.blocks, dtype=WORDS[width])
+        self.seen = self.sums.new_empty(count, dtype=torch.int8)  # see Report
+        self.left = torch.empty_like(self.seen, dtype=torch.bool)
+        self.totals = self.sums.new_empty(0, dtype=torch.int64)  # by block, for whole buckets
         self.fused = Fused.kernels
-        if self.fused:  # add_shard also writes the total of each block
-            self.totals = torch.empty_like(self.peak, dtype=torch.int64)
-        self.report = wrap_memory(mmap.mmap(-1, 3 * self.peak.nbytes), torch.int32)
-        pins[2].hold(self.report)
+        # The host's room for has_left and the totals, of which there may be one for each block.
+        report = wrap_memory(mmap.mmap(-1, 8 * (1 + count) + count), torch.int8)
+        pins[2].hold(report)
+        self.report, self.seen_on_host = report[:-count].view(torch.int64), report[-count:]
         self.stream = open_stream(self.device)
         self.sent: torch.Tensor | None = None  # the report on the device, until it has arrived
-        self.lengths: list[int] = []  # of the runs in the report
         self.home: Any = None  # the stream of the sum's kernels
         self.producers: set[Any] = set()  # the streams that have written gradients
 
-    def begin(self, scales: Any, limit: float) -> None:
-        self.scales, self.limit = torch.from_numpy(scales).to(self.device), limit
-        self.sums.zero_()
-        self.peak.zero_()
-        if self.fused:
-            self.totals.zero_()
+    def begin(self, form: Format) -> None:
+        self.limit, self.bucket = form.limit, form.bucket
+        self.exponents = upload_numbers(form.exponents, "uint8", self.device).int()
+        powers = list_powers(form.fraction).clip(max=2.0**127).astype(numpy.float32)
+        self.scales = upload_numbers(powers, "float32", self.device).index_select(0, self.exponents)
+        self.totals = self.totals.new_zeros(len(self.blocks) + -len(self.blocks) % form.bucket)
         self.home = torch.cuda.current_stream() if self.stream else None
         self.producers.clear()
 
@@ -97,21 +99,27 @@ class TorchKernel:
         with torch.cuda.stream(self.home) if self.stream else nullcontext():
             yield
 
-    def add(self, blocks: slice) -> None:
+    def add(self, blocks: slice, is_first: bool) -> None:
         if self.fused:
-            count = blocks.stop - blocks.start
-            tensors = (self.sums, self.blocks, self.scales, self.peak, self.left, self.totals)
+            name, count = f"add_shard{8 * self.sums.itemsize}", blocks.stop - blocks.start
+            tensors = (self.sums, self.blocks, self.scales, self.seen, self.left, self.totals)
             parts = (t[blocks] for t in tensors)
-            self.fused.launch("add_shard", count * WARP, *parts, count, self.limit)
+            self.fused.launch(name, count * WARP, *parts, count, self.limit, is_first)
             return
         for lo in range(blocks.start, blocks.stop, CHUNK):
             at = slice(lo, min(lo + CHUNK, blocks.stop))
             values, scales = self.blocks[at], self.scales[at]
+            # The bits of magnitudes have their order, and NaN is larger.
             largest = (values.view(torch.int32) & 0x7FFFFFFF).amax(1)
-            torch.maximum(self.peak[at], largest, out=self.peak[at])
+            seen = ((largest >> 23) - 126).clamp_(max=MAX_EXPONENT).to(torch.int8)
             fits = largest.view(torch.float32) * scales < self.limit
             torch.logical_not(fits, out=self.left[at])
-            self.sums[at].add_((values * (scales * fits)[:, None]).round_().to(torch.int32))
+            rounded = (values * (scales * fits)[:, None]).round_()
+            if is_first:
+                self.seen[at], self.sums[at] = seen, rounded
+            else:
+                torch.maximum(self.seen[at], seen, out=self.seen[at])
+                self.sums[at].add_(rounded.to(self.sums.dtype))
 
     def read_left(self, blocks: slice) -> tuple[Any, Any]:
         places = self.left[blocks].nonzero()[:, 0]
@@ -122,34 +130,41 @@ class TorchKernel:
         return places.numpy() + blocks.start, elements.numpy()
 
     def send(self, runs: list[slice], to: Any) -> None:
-        vector = torch.from_numpy(to)
-        if vector.data_ptr() != self.pins[0].held.data_ptr():
-            self.pins[1].hold(vector)
-        reports = ((self.peak[b], *self.total_blocks(b)) for b in runs)
-        self.sent = torch.cat([part for report in reports for part in report])
-        self.lengths = [3 * (blocks.stop - blocks.start) for blocks in runs]
+        for blocks in () if self.fused else runs:  # a fused add has written the totals
+            for lo in range(blocks.start, blocks.stop, CHUNK // 2):  # PyTorch widens all its words
+                at = slice(lo, min(lo + CHUNK // 2, blocks.stop))
+                torch.sum(self.sums[at], 1, dtype=torch.int64, out=self.totals[at])
+        has_left = torch.cat([self.left[blocks] for blocks in runs]).any().long()
+        self.sent = torch.cat([has_left[None], self.totals.view(-1, self.bucket).sum(1)])
+        copies = [(self.seen_on_host[blocks], self.seen[blocks]) for blocks in runs]
+        copies.append((self.report[: len(self.sent)], self.sent))
+        if to is not None:
+            vector, words = self.wrap_words(to), self.sums.view(-1)[: len(to)]
+            places = [slice(blocks.start * BLOCK, blocks.stop * BLOCK) for blocks in runs]
+            copies += [(vector[at], words[at]) for at in places]
         if self.stream:
             self.stream.wait_stream(torch.cuda.current_stream())
         with torch.cuda.stream(self.stream) if self.stream else nullcontext():
-            is_late = self.stream is not None
-            for blocks in runs:
-                target = vector[blocks.start * BLOCK : blocks.stop * BLOCK]
-                target.copy_(self.sums[blocks].view(-1)[: len(target)], non_blocking=is_late)
-            self.report[: len(self.sent)].copy_(self.sent, non_blocking=is_late)
+            for target, source in copies:
+                target.copy_(source, non_blocking=self.stream is not None)
 
-    def total_blocks(self, blocks: slice) -> Iterator[torch.Tensor]:
-        """Yields the exact total of each block as two int32, which saves the worker a pass."""
-        if self.fused:
-            yield self.totals[blocks].view(torch.int32)
-            return
-        for part in self.sums[blocks].split(CHUNK // 2):  # PyTorch first widens all its words
-            yield part.sum(1, dtype=torch.int64).view(torch.int32)
+    def wrap_words(self, array: Any) -> torch.Tensor:
+        """Returns words of the host as a tensor, which is pinned if they are a whole mapping."""
+        vector = torch.from_numpy(array)
+        if not array.flags.owndata and vector.data_ptr() != self.pins[0].held.data_ptr():
+            self.pins[1].hold(vector)
+        return vector
 
-    def receive(self) -> list[tuple[Any, Any]]:
+    def receive(self) -> Report:
         self.await_copies()
-        parts = self.report[: sum(self.lengths)].split(self.lengths)
-        reports = (numpy.split(part.numpy(), [len(part) // 3]) for part in parts)
-        return [(peak.view("float32"), totals.view("int64")) for peak, totals in reports]
+        numbers = self.report.numpy()[: 1 + len(self.totals) // self.bucket]
+        return Report(numbers[1:], self.seen_on_host.numpy(), bool(numbers[0]))
+
+    def add_words(self, numbers: Any, words: Any) -> None:
+        """Adds BLOCK words to each of some distinct blocks."""
+        rows = upload_numbers(numbers, "int64", self.device)
+        added = upload_numbers(words, "int32", self.device).view(-1, BLOCK)
+        self.sums.index_copy_(0, rows, added.add_(self.sums.index_select(0, rows)))
 
     def await_copies(self) -> None:
         """After this, the GPU writes no word: the worker may use them."""

@@ -35,49 +35,71 @@ HELPER void add_atomically(uint64_t *sum, uint64_t x) {
   atomicAdd(reinterpret_cast<unsigned long long *>(sum), x);
 }
 
-// add_shard converts a gradient to fixed point, adds it to the words, and writes each block's new
-// total. A block that is too large for its scale, or not finite, is left to the host. Each warp
+constexpr int MAX_EXPONENT = 96; // see exact.MaxExponent
+
+HELPER void round_to_word(int32_t *word, float x) { *word = __float2int_rn(x); }
+HELPER void round_to_word(int64_t *word, float x) { *word = __double2ll_rn(x); }
+
+// add_block converts a block of a gradient to fixed point and adds it to the words, which stand for
+// 0 if it is the first. It writes the block's new total, and the exponent of its largest magnitude
+// so far. A block that is too large for its scale, or not finite, is left to the host. Each warp
 // takes one block. See TorchKernel in devicesum.py.
-KERNEL add_shard(int32_t *words, const float *gradient, const float *scales, int32_t *peaks,
-                 bool *is_left, uint64_t *totals, int64_t blocks, float limit) {
+template <class Word>
+HELPER void add_block(Word *words, const float *gradient, const float *scales, int8_t *seen,
+                      bool *is_left, uint64_t *totals, int64_t blocks, float limit, bool is_first) {
   constexpr int PER_THREAD = BLOCK / WARP;
   int64_t block = warp_in_grid();
   if (block >= blocks) return;
   int64_t first = block * BLOCK + thread_in_warp();
 
   float values[PER_THREAD];
-  uint32_t sums[PER_THREAD];
-  int32_t peak = 0; // the bits of the largest magnitude; NaN is above infinity
-  for (int i = 0; i < PER_THREAD; i++) {
-    values[i] = gradient[first + i * WARP];
-    sums[i] = words[first + i * WARP];
-    peak = max(peak, __float_as_int(values[i]) & 0x7FFFFFFF);
-  }
-  peak = max_over_warp(peak);
+  Word sums[PER_THREAD] = {};
+  for (int i = 0; i < PER_THREAD; i++) values[i] = gradient[first + i * WARP];
   float scale = scales[block];
+  int exponent = INT8_MIN;
+  if (!is_first) {
+    for (int i = 0; i < PER_THREAD; i++) sums[i] = words[first + i * WARP];
+    exponent = seen[block];
+  }
+  int32_t peak = 0; // the bits of the largest magnitude; NaN is above infinity
+  for (int i = 0; i < PER_THREAD; i++) peak = max(peak, __float_as_int(values[i]) & 0x7FFFFFFF);
+  peak = max_over_warp(peak);
   bool fits = __int_as_float(peak) * scale < limit;
 
-  int64_t total = 0;
+  uint64_t total = 0;
   for (int i = 0; i < PER_THREAD; i++) {
-    int32_t word = sums[i] + (fits ? __float2int_rn(values[i] * scale) : 0);
+    Word word;
+    round_to_word(&word, fits ? values[i] * scale : 0);
+    word = static_cast<Word>(static_cast<uint64_t>(word) + sums[i]);
     words[first + i * WARP] = word;
     total += word;
   }
   total = sum_over_warp(total);
   if (thread_in_warp() == 0) {
-    peaks[block] = max(peaks[block], peak);
+    seen[block] = max(exponent, min((peak >> 23) - 126, MAX_EXPONENT));
     is_left[block] = !fits;
     totals[block] = total;
   }
 }
 
-// take_mean converts summed words to the mean gradient, and adds them to their buckets' totals.
-// Each thread block takes 4,096 elements, and adds their squares in the order of exact.SquaredNorm.
-// Unless a block's entry in carried_rows is negative, its mean is that row of carried_means.
-KERNEL take_mean(float *means, const int32_t *words, const double *scales,
-                 const int32_t *carried_rows, const float *carried_means, uint64_t *totals,
-                 double *squares, int64_t blocks, int64_t blocks_per_bucket) {
+KERNEL add_shard32(int32_t *words, const float *gradient, const float *scales, int8_t *seen,
+                   bool *is_left, uint64_t *totals, int64_t blocks, float limit, int64_t is_first) {
+  add_block(words, gradient, scales, seen, is_left, totals, blocks, limit, is_first);
+}
+
+KERNEL add_shard64(int64_t *words, const float *gradient, const float *scales, int8_t *seen,
+                   bool *is_left, uint64_t *totals, int64_t blocks, float limit, int64_t is_first) {
+  add_block(words, gradient, scales, seen, is_left, totals, blocks, limit, is_first);
+}
+
+// average_words converts summed words to the mean gradient with mean_of(word, block), and adds them
+// to their buckets' totals. Each thread block takes 4,096 elements, and adds their squares in the
+// order of exact.SquaredNorm.
+template <class Word, class Mean>
+HELPER void average_words(float *means, const Word *words, uint64_t *totals, double *squares,
+                          int64_t blocks, int64_t blocks_per_bucket, Mean mean_of) {
   constexpr int PER_THREAD = 4096 / BLOCK;
+  constexpr int IN_FLIGHT = 4; // loads of a thread; one would leave the memory half idle
   int column = threadIdx.x;
   int64_t block = int64_t{blockIdx.x} * PER_THREAD;
   int64_t end = min(block + PER_THREAD, blocks);
@@ -85,16 +107,21 @@ KERNEL take_mean(float *means, const int32_t *words, const double *scales,
   double square_sum = 0;
   for (int64_t bucket = block / blocks_per_bucket; block < end; bucket++) {
     int64_t bucket_end = min(end, (bucket + 1) * blocks_per_bucket);
-    int64_t total = 0;
-    for (; block < bucket_end; block++) {
-      int32_t word = words[block * BLOCK + column];
-      int64_t row = carried_rows[block];
-      float mean = static_cast<float>(word * scales[block]);
-      if (row >= 0) mean = carried_means[row * BLOCK + column];
-      means[block * BLOCK + column] = mean;
-      total += word;
-      square_sum += double{mean} * mean;
+    uint64_t total = 0;
+#pragma unroll 1
+    for (; block < bucket_end; block += IN_FLIGHT) {
+      Word loaded[IN_FLIGHT];
+      for (int i = 0; i < IN_FLIGHT; i++) {
+        loaded[i] = words[min(block + i, bucket_end - 1) * BLOCK + column];
+      }
+      for (int i = 0; i < IN_FLIGHT && block + i < bucket_end; i++) {
+        float mean = mean_of(loaded[i], block + i);
+        means[(block + i) * BLOCK + column] = mean;
+        total += loaded[i];
+        square_sum += double{mean} * mean;
+      }
     }
+    block = bucket_end;
     total = sum_over_warp(total);
     if (thread_in_warp() == 0) add_atomically(&totals[bucket], total);
   }
@@ -106,6 +133,26 @@ KERNEL take_mean(float *means, const int32_t *words, const double *scales,
     if (column < d) partial[column] += partial[column + d];
   }
   if (column == 0) squares[blockIdx.x] = partial[0];
+}
+
+// take_mean32 follows exact.FromBlocks and exact.JoinOutlier. Unless a block's entry in
+// carried_rows is negative, that row of carries has its high parts, in units of carry_unit.
+KERNEL take_mean32(float *means, const int32_t *words, uint64_t *totals, double *squares,
+                   int64_t blocks, int64_t blocks_per_bucket, const double *scales,
+                   const int32_t *carried_rows, const int32_t *carries, int64_t carry_unit) {
+  average_words(means, words, totals, squares, blocks, blocks_per_bucket,
+                [&](int64_t word, int64_t block) {
+                  int64_t row = carried_rows[block];
+                  if (row >= 0) word += carries[row * BLOCK + threadIdx.x] * carry_unit;
+                  return static_cast<float>(word * scales[block]);
+                });
+}
+
+// take_mean64 follows exact.FromFixed.
+KERNEL take_mean64(float *means, const int64_t *words, uint64_t *totals, double *squares,
+                   int64_t blocks, int64_t blocks_per_bucket, int64_t count) {
+  average_words(means, words, totals, squares, blocks, blocks_per_bucket,
+                [&](int64_t word, int64_t) { return static_cast<float>(word * 0x1p-48 / count); });
 }
 
 // for_each_element calls update(element, run) for up to 8 elements per thread. A run is a range of
@@ -216,4 +263,14 @@ KERNEL weigh_rows(uint64_t *terms, uint64_t *totals, const uint64_t *bases, cons
     terms[row] = term + total * row_weights[row];
     totals[row] = total;
   }
+}
+
+// weigh_tails writes the weighted bytes that follow the rows of those tensors. The bytes are
+// numbered like the rows, and each thread takes one.
+KERNEL weigh_tails(uint64_t *terms, const uint64_t *bases, const int64_t *owners,
+                   const uint64_t *weights, int64_t bytes) {
+  int64_t i = int64_t{blockIdx.x} * THREADS + threadIdx.x;
+  if (i >= bytes) return;
+  auto byte = static_cast<const uint8_t *>(__cvta_global_to_generic(bases[owners[i]] + i));
+  terms[i] = *byte * weights[i];
 }

@@ -14,9 +14,10 @@ from ..core.errors import Refused
 from ..core.gpu import is_gpu_broken
 from ..core.offloadmessages import MeanRequest, UpdateVectorsRequest
 from ..core.patching import replace_attributes
+from ..step.devicesum import FIXED_FRACTION, Format
 from ..step.words import BLOCK
-from .bulk import CPU, transfer_tensors
-from .devicehash import hash_with_total
+from .bulk import CPU, transfer_tensors, upload_numbers
+from .devicehash import begin_hashes
 from .devicesum import Pin, TorchKernel
 from .fused import Fused, Kernels, read_ptx
 from .mean import ROW, TILE_ROWS, hash_vectors, make_padded, take_mean
@@ -82,11 +83,11 @@ class Trial:
         self.blocks = blocks
         random = numpy.random.default_rng(seed)
         self.exponents = random.integers(1, 4, blocks, numpy.int8)
-        self.carried_means = random.standard_normal((2, BLOCK), numpy.float32)
+        self.carries = random.integers(-(1 << 20), 1 << 20, (2, BLOCK), numpy.int32)
         names = ADAM_SCALARS + MOMENTUM_SCALARS
         self.scalars = {name: random.uniform(0.1, 1) for name in names}
         floats = numpy.stack([draw_floats(random, blocks).ravel() for _ in range(4)])
-        count = max(TABLE, blocks * BLOCK)
+        count = max(TABLE, 2 * blocks * BLOCK)
         integers = random.integers(-(1 << 31), 1 << 31, count, numpy.int32)
         on_host = [torch.from_numpy(floats), torch.from_numpy(integers)]
         self.floats, self.integers = transfer_tensors(on_host, device)
@@ -104,43 +105,51 @@ class Trial:
 
     def compute_results(self) -> dict[str, object]:
         memory = self.integers.view(torch.uint8)
-        memories = [memory[:0], memory[8:90_001], memory[3:9000], memory[:5], memory[:8192]]
         return {
-            "add_shard": self.add_shards(),
-            "take_mean": self.average_words(),
+            "add_shard32": self.add_shards(4),
+            "add_shard64": self.add_shards(8),
+            "take_mean32": self.average_words(self.integers),
+            "take_mean64": self.average_words(self.integers.view(torch.int64)),
             "update_adam": self.update_vectors(self.adam, ["adam"]),
             "update_momentum": self.update_vectors(self.momentum, ["sgd", "lion"]),
             "sum_table": hash_vectors([self.integers[:TABLE], self.integers[:ROW]]),
-            "weigh_rows": hash_with_total(memories),
+            "weigh_rows": begin_hashes([memory[:0], memory[8:90_001], memory[:8192]])(),
+            "weigh_tails": begin_hashes([memory[3:9000], memory[:0], memory[:5]])(),
         }
 
-    def add_shards(self) -> object:
+    def add_shards(self, width: int) -> object:
         gradient = torch.empty_like(self.floats[0])
-        adder = TorchKernel(gradient, (Pin(CPU), Pin(CPU), Pin(CPU)))
-        scales = numpy.ldexp(1.0, FRACTION - self.exponents.astype(int)).astype(numpy.float32)
-        adder.begin(scales, 2.0**FRACTION - 0.5)
-        for shard in self.floats[:2]:
+        adder = TorchKernel(gradient, width, (Pin(CPU), Pin(CPU), Pin(CPU)))
+        fraction = FRACTION if width == 4 else FIXED_FRACTION
+        exponents = self.exponents.clip(min=fraction - 127)
+        adder.begin(Format(exponents, fraction, 2.0**fraction - 0.5, bucket=1))
+        adder.sums.fill_(7)
+        for place, shard in enumerate(self.floats[:2]):
             gradient.copy_(shard)
-            adder.add(slice(0, 3))
-            adder.add(slice(3, self.blocks))
+            gradient[3 * BLOCK : 4 * BLOCK] *= 2.0 ** (FRACTION - fraction)
+            adder.add(slice(0, 3), is_first=not place)
+            adder.add(slice(3, self.blocks), is_first=not place)
+        adder.send([slice(0, self.blocks)], None)
         # A block that is not finite fails the step, and the operators leave its words undefined.
-        finite = slice(1, self.blocks)
-        return read_bytes([adder.peak, adder.left, adder.sums[finite], *adder.total_blocks(finite)])
+        totals = adder.receive().totals[1:].tolist()
+        return totals, read_bytes([adder.seen, adder.left, adder.sums[1:]])
 
-    def average_words(self) -> object:
+    def average_words(self, integers: torch.Tensor) -> object:
         exponents = self.exponents.copy()
         exponents[0] = -128  # gives subnormal means
-        carried = numpy.array([1, self.blocks - 1], numpy.int64)
+        carried = numpy.array([1, self.blocks - 1] if integers.itemsize == 4 else [], numpy.int64)
         request: MeanRequest = {
             "bucket": BUCKET,
+            "bytes": integers.itemsize,
             "fraction": FRACTION,
             "count": 37,
             "with_hash": False,
-            "attached": [bytearray(a.tobytes()) for a in (exponents, carried, self.carried_means)],
+            "attached": [bytearray(a.tobytes()) for a in (exponents, carried, self.carries)],
         }
-        words = self.integers[: self.blocks * BLOCK].view(-1, BLOCK)
+        words = integers[: self.blocks * BLOCK].view(-1, BLOCK)
         means = make_padded(words.numel(), self.device)
-        return take_mean(request, words, means), read_bytes([means])
+        by_block = upload_numbers(exponents, "uint8", self.device).int()
+        return take_mean(request, words, by_block, means), read_bytes([means])
 
     def update_vectors(self, vectors: Vectors, rules: list[str]) -> object:
         gradient = self.unaligned[3]

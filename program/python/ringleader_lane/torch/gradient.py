@@ -6,6 +6,7 @@ import itertools
 import mmap
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
+from typing import Any
 
 import torch
 
@@ -13,7 +14,7 @@ from ..core.offloadmessages import MeanRequest, Offloaded, UploadRequest
 from ..step.completion import Completion, Habits
 from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, OneByOne, Range, Words, lay_out
-from .bulk import CPU
+from .bulk import CPU, upload_numbers
 from .bypass import Bypass
 from .devicesum import Pin, TorchKernel
 from .lookups import Lookups
@@ -31,6 +32,8 @@ def lay_out_dense(parameters: Tensors, tables: Collection[str]) -> dict[str, int
 class TorchGradient(Gradient):
     """A vector with the gradients of some parameters, in the worker's memory or on a GPU."""
 
+    WIDTHS = (4, 8)
+
     def __init__(self, device: torch.device, is_padded: bool) -> None:
         """is_padded: the vector is that of a program with its own optimizer. It has whole blocks,
         and each gradient the memory format of its parameter.
@@ -43,6 +46,7 @@ class TorchGradient(Gradient):
         self.padded = self.vector  # the same, with further zeros: see make_padded
         self.kernel: TorchKernel | None = None
         self.uploads: Uploads | None = None
+        self.unwritten: Any = None  # the worker's words, if their sum has stayed on the GPU
         self.has_mean = False  # take_mean has written the vector
         self.habits = Habits()
         self.completion: Completion | None = None  # of this shard, if it is a lane's last
@@ -61,16 +65,21 @@ class TorchGradient(Gradient):
         if self.on_host:
             self.vector = self.shared
         elif len(self.vector) != size:
-            if self.uploads:
-                self.uploads.release()
+            self.drop_kernel()
             self.padded = make_padded(size, self.device)
             self.blocks = self.padded[: size + -size % BLOCK]
             self.vector = self.blocks[:size]
-            self.kernel = self.uploads = None
 
-    def open_kernel(self) -> TorchKernel:
-        self.kernel = self.kernel or TorchKernel(self.blocks, self.pins)
+    def open_kernel(self, width: int) -> TorchKernel:
+        if not self.kernel or self.kernel.sums.itemsize != width:
+            self.drop_kernel()
+            self.kernel = TorchKernel(self.blocks, width, self.pins)
         return self.kernel
+
+    def drop_kernel(self) -> None:
+        if self.uploads:
+            self.uploads.release()
+        self.kernel = self.uploads = self.unwritten = None
 
     def arrange(self, parameters: Tensors, sizes: dict[str, int]) -> None:
         """Places tensors of these sizes one behind the other. Some of them are the parameters."""
@@ -111,9 +120,15 @@ class TorchGradient(Gradient):
     def add_to(self, words: Words) -> Iterator[None]:
         if self.uploads:  # those of an abandoned pass may still be running
             self.uploads.join()
+        self.unwritten = None
         try:
             with super().add_to(words), self.lookups.gather(self.bypass):
+                device_sum = self.device_sum
                 yield
+            if device_sum and device_sum.stays:
+                for numbers, converted in device_sum.converted:
+                    self.open_kernel(words.sum.bytes).add_words(numbers, converted)
+                self.unwritten = words.array
             self.continue_uploads()
         except Exception:
             self.check_bypass()  # the program may have failed because of a decoy
@@ -179,7 +194,8 @@ class TorchGradient(Gradient):
         super().drain()
 
     def upload_sums(self, request: UploadRequest, board: int, files: Sequence[int]) -> Offloaded:
-        self.uploads = self.uploads or Uploads(self.open_kernel().sums.view(-1)[: len(self.vector)])
+        words = self.open_kernel(request["bytes"]).sums.view(-1)[: len(self.vector)]
+        self.uploads = self.uploads or Uploads(words)
         self.uploads.take_files(request["bucket"], board, files)
         self.uploads.start_copies()
         return {}
@@ -188,13 +204,30 @@ class TorchGradient(Gradient):
         if self.uploads:
             self.uploads.start_copies()
 
-    def take_mean(self, request: MeanRequest, board: int, files: Sequence[int]) -> Offloaded:
-        self.upload_sums(request, board, files)
-        assert self.uploads is not None
-        self.uploads.finish()
-        answer = take_mean(request, self.open_kernel().sums, self.padded)
+    def take_mean(self, request: MeanRequest, *files: int) -> Offloaded:
+        """files are those of upload_sums. There are none if the sum has stayed on the GPU."""
+        if files:
+            self.upload_sums(request, files[0], files[1:])
+            assert self.uploads is not None
+            self.uploads.finish()
+            kernel = self.open_kernel(request["bytes"])
+            exponents = upload_numbers(request["attached"][0], "uint8", self.device).int()
+        else:
+            kernel = self.find_sum()
+            exponents = kernel.exponents
+        answer = take_mean(request, kernel.sums, exponents, self.padded)
         self.has_mean = True
         return answer
+
+    def find_sum(self) -> TorchKernel:
+        if self.kernel is None or self.unwritten is None:
+            raise RuntimeError("the GPU no longer has the summed gradient")
+        return self.kernel
+
+    def fetch_sum(self) -> None:
+        """Gives the worker the words that have stayed on the GPU."""
+        kernel = self.find_sum()
+        kernel.wrap_words(self.unwritten).copy_(kernel.sums.view(-1)[: len(self.unwritten)])
 
     def load(self, has_mean: bool = False) -> None:
         """Reads the mean gradient that the worker has written, unless the GPU has computed it."""

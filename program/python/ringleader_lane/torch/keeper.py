@@ -23,7 +23,7 @@ from ..state.carryover import Fork
 from ..state.keeper import Keeper, State
 from ..usercode.hidden import Survey
 from .bulk import CPU, copy_tensors, list_finite, transfer_tensors
-from .devicehash import hash_with_total
+from .devicehash import begin_hashes
 from .fork.growth import find_grown
 from .fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from .fork.names import rename_source
@@ -41,9 +41,10 @@ from .tensors import (
     Tensors,
     Visit,
     hash_tensors,
-    list_memories,
+    list_dense,
     list_tensors,
     load_tensors,
+    name_layers,
     replace_tensor,
     store_tensor,
 )
@@ -70,7 +71,7 @@ class TorchKeeper(Keeper):
         self.sparse_layers = list_declared(self.network)
         self.stored = (self.tensors.keys() - self.constants.keys()) | self.tables
         self.in_slots: set[str] = set()  # the tensors that lie in their slots
-        self.total = self.published_total = 0  # on a GPU: see hash_with_total
+        self.total = self.published_total = 0  # on a GPU: see begin_hashes
         self.hashes = self.hash_tensors(self.tensors)
         self.move_to_shared_memory()
         if not state.tree:
@@ -151,7 +152,7 @@ class TorchKeeper(Keeper):
         if self.device == CPU:
             found = hash_tensors(dense.values(), self.device, visit)
         else:
-            found, self.total = hash_with_total(list_memories(dense.values(), self.device))
+            found, self.total = begin_hashes(list_dense(dense.values(), self.device))()
         hashes = zip(dense, found, strict=True)
         return {**dict.fromkeys(tensors, 0), **dict(hashes)}
 
@@ -340,7 +341,7 @@ class TorchKeeper(Keeper):
 
     def survey_program(self) -> Survey:
         stored, caches = list_tensors(self.network)
-        layers = dict(self.network.named_modules(prefix="model"))
+        layers = name_layers(self.network)
         survey = self.begin_survey([*stored.values(), *layers.values(), *self.parts.parts.values()])
         survey.add_all("model.", caches)
         for name, layer in layers.items():

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
-from typing import Any
 
 import numpy
 import torch
 
 from ..core.offloadmessages import MeanRequest, Offloaded
+from ..step.devicesum import FIXED_FRACTION, list_powers
 from ..step.words import BLOCK
-from .bulk import CPU
+from .bulk import CPU, upload_numbers
 from .devicesum import CHUNK
 from .fused import THREADS, WARP, Fused, Kernels
 
@@ -46,19 +46,14 @@ def sum_table(table: torch.Tensor) -> Sequence[torch.Tensor]:
     return sums
 
 
-def upload_numbers(memory: Any, dtype: str, device: torch.device) -> torch.Tensor:
-    """Starts a copy. The caller must keep the memory until it has waited for the GPU."""
-    return torch.from_numpy(numpy.frombuffer(memory, dtype)).to(device, non_blocking=True)
-
-
-def take_mean(request: MeanRequest, words: torch.Tensor, padded: torch.Tensor) -> Offloaded:
-    """Writes the mean of words, which has a row for each block, to a padded vector."""
-    device = words.device
-    exponents = request["attached"][0]
-    by_byte = numpy.arange(256).astype(numpy.int8).astype(int) - request["fraction"]
-    table_on_host = numpy.ldexp(1.0, by_byte) / request["count"]  # outlives the wait below
-    table = upload_numbers(table_on_host, "float64", device)
-    scales = table.index_select(0, upload_numbers(exponents, "uint8", device).int())[:, None]
+def take_mean(
+    request: MeanRequest, words: torch.Tensor, exponents: torch.Tensor, padded: torch.Tensor
+) -> Offloaded:
+    """Writes the mean of words to a padded vector. For each block, words has a row, and exponents
+    has the byte of its exponent, unless the words have 64 bits.
+    """
+    table = 1 / list_powers(request["fraction"]) / request["count"]
+    scales = upload_numbers(table, "float64", words.device).index_select(0, exponents)
     if Fused.kernels:
         report = average_with_kernel(Fused.kernels, request, words, scales, padded)
     else:
@@ -77,19 +72,27 @@ def average_with_operators(
 ) -> torch.Tensor:
     """Writes the mean. Returns the buckets' totals, followed by the bits of sum_squares."""
     device = words.device
-    _, carried, carried_means = request["attached"]
+    _, carried, carries = request["attached"]
     means, totals = padded[: words.numel()].view(-1, BLOCK), []
     bucket = request["bucket"] // BLOCK
     chunk = max(CHUNK // bucket, 1) * bucket
-    for part, scale, mean in zip(*(t.split(chunk) for t in (words, scales, means)), strict=True):
-        torch.mul(part, scale, out=mean)  # multiplies in float64, and rounds that to float32
+    for lo in range(0, len(words), chunk):
+        part, mean = words[lo : lo + chunk], means[lo : lo + chunk]
+        # Each computes in float64, and rounds that to float32.
+        if words.dtype == torch.int64:  # PyTorch would multiply by a Python number's reciprocal
+            count = scales.new_full([1], request["count"])
+            torch.div(part.double().mul_(2.0**-FIXED_FRACTION), count, out=mean)
+        else:
+            torch.mul(part, scales[lo : lo + chunk, None], out=mean)
         if whole := len(part) // bucket * bucket:
             totals.append(part[:whole].view(-1, bucket * BLOCK).sum(1, dtype=torch.int64))
         if whole < len(part):
             totals.append(part[whole:].view(1, -1).sum(1, dtype=torch.int64))
     if carried:
-        values = upload_numbers(carried_means, "float32", device).view(-1, BLOCK)
-        means.index_copy_(0, upload_numbers(carried, "int64", device), values)
+        blocks = upload_numbers(carried, "int64", device)
+        high = upload_numbers(carries, "int32", device).view(-1, BLOCK).long()
+        joined = high * (1 << request["fraction"]) + words.index_select(0, blocks)
+        means.index_copy_(0, blocks, (joined * scales.index_select(0, blocks)[:, None]).float())
     squares = sum_squares(padded)[: count_norm_blocks(words)]
     return torch.cat([*totals, squares.view(torch.int64)])
 
@@ -102,20 +105,21 @@ def average_with_kernel(
     padded: torch.Tensor,
 ) -> torch.Tensor:
     """Does the work of average_with_operators in one pass."""
-    device = words.device
-    _, carried, carried_means = request["attached"]
-    rows = words.new_full([len(words)], -1)  # by block: its row in values, if it has carries
-    values = padded[:0]
-    if carried:
-        blocks = upload_numbers(carried, "int64", device)
-        rows.index_copy_(0, blocks, torch.arange(len(blocks), dtype=rows.dtype, device=device))
-        values = upload_numbers(carried_means, "float32", device)
     bucket = request["bucket"] // BLOCK
     buckets = -(-len(words) // bucket)
     report = words.new_zeros(buckets + count_norm_blocks(words), dtype=torch.int64)
     totals, squares = report.tensor_split([buckets])
-    tensors = (padded, words, scales, rows, values, totals, squares)
-    kernels.launch("take_mean", len(squares) * THREADS, *tensors, len(words), bucket)
+    threads, common = len(squares) * THREADS, (padded, words, totals, squares, len(words), bucket)
+    if words.dtype == torch.int64:
+        kernels.launch("take_mean64", threads, *common, request["count"])
+        return report
+    _, carried, carries = request["attached"]
+    rows = high = words.new_full([len(words)], -1)  # by block: its row in high, if it has carries
+    if carried:
+        blocks = upload_numbers(carried, "int64", words.device)
+        rows.index_copy_(0, blocks, torch.arange(len(blocks), dtype=rows.dtype, device=rows.device))
+        high = upload_numbers(carries, "int32", words.device)
+    kernels.launch("take_mean32", threads, *common, scales, rows, high, 1 << request["fraction"])
     return report
 
 

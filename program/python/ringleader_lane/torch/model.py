@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import linecache
 import os
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
-from typing import Any
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from typing import Any, TypeVar
 
 import numpy
 import torch
 
-from ..core.errors import Refused
+from ..core.corrections import CPU_TENSORS, GPU_DEFAULT, Corrections, needs_correction
+from ..core.errors import Refused, find_function, lacks_memory
 from ..core.functions import Functions, Loss, split_loss
+from ..core.gpu import is_gpu_broken
 from ..core.libraries import note_wrapped
 from ..core.messages import Outline
+from ..core.patching import replace_attributes
 from ..core.tensorfile import Stored
 from ..step.spans import Spans
 from .batches import select_batch
@@ -22,7 +26,7 @@ from .bulk import CPU
 from .export import outline_state_dict
 from .fusedcheck import start_kernels
 from .gradient import TorchGradient
-from .moving import MoveStrays, compute_on, move_batch
+from .moving import MoveInLoss, MoveStrays, compute_on, default_to_gpu, move_batch, move_in_update
 from .notes import check_outsiders, check_views, list_views
 from .rows import note_sparse
 from .tensors import (
@@ -35,6 +39,12 @@ from .tensors import (
     store_tensor,
 )
 from .watch import find_line, refuse_resize
+
+T = TypeVar("T")
+REPEATED = (
+    "some shards use a tensor of the CPU on the GPU, which the first ones did not, so each of them "
+    "is computed twice; to save that time, move the tensor or register it as a buffer"
+)
 
 torch.set_num_threads(1)
 torch.set_num_interop_threads(1)
@@ -73,6 +83,8 @@ class TorchModel:
 
     function = "loss"  # computes the loss
     has_recipe = False  # the program has its own optimizer
+    is_bare = False  # see call_bare, like the next two
+    has_moved = has_repeated = False
 
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         """device is the name of a torch.device."""
@@ -164,16 +176,57 @@ class TorchModel:
         """Makes the next gradients add a note if one of them is sparse."""
         note_sparse(self.parameters, self.notes, self.function, self.gradient.is_gathered)
 
-    def make_tensors(self) -> AbstractContextManager[Any]:
-        """Lets the program make new tensors where the network is."""
+    @contextmanager
+    def make_tensors(self) -> Iterator[None]:
+        """Lets the program make new tensors where the network is, and use those of the CPU."""
         if self.device == CPU:
-            return nullcontext()
+            yield
+            return
         torch.backends.cudnn.benchmark = False  # it would choose kernels by their time
-        return compute_on(self.device)
+        if not needs_correction(GPU_DEFAULT):
+            with compute_on(self.device):
+                yield
+            return
+        mode = MoveInLoss(self.device, trains=True)
+        try:
+            with default_to_gpu(), nullcontext() if self.is_bare else mode:
+                yield
+        finally:
+            self.has_moved |= mode.has_moved
+            if mode.has_moved:
+                Corrections.relevant.add(CPU_TENSORS)
+
+    def call_bare(self, call: Callable[[], T], repeat: Callable[[], T]) -> T:
+        """Calls a shard's loss without a mode, and repeats it with the mode if it fails.
+
+        The job decides whether there is a first attempt, and the shard whether it fails. What this
+        process has computed before decides nothing. repeat must first undo the attempt.
+        """
+        if self.device == CPU or Corrections.applied & {GPU_DEFAULT, CPU_TENSORS} != {GPU_DEFAULT}:
+            return call()
+        try:
+            with replace_attributes(self, is_bare=True):
+                return call()
+        except Exception as error:  # a library may have wrapped PyTorch's
+            if isinstance(error, Refused) or lacks_memory(error) or is_gpu_broken():
+                raise
+            traceback.clear_frames(error.__traceback__)  # they hold the activations
+            failure, self.has_moved = error, False
+        result = repeat()
+        if not self.has_moved:
+            raise failure  # a fault that may pass, after which only a new process is trusted
+        if not self.has_repeated:
+            self.has_repeated = True
+            self.functions.tell_note(
+                f"{find_function(self.functions.module.__file__ or '', self.function)}: {REPEATED}"
+            )
+        return result
 
     def move_strays(self, trains: bool) -> AbstractContextManager[Any]:
         """Is make_tensors for a function whose new tensors are on the CPU."""
-        return nullcontext() if self.device == CPU else MoveStrays(self.device, trains)
+        if self.device == CPU:
+            return nullcontext()
+        return move_in_update(self.device) if trains else MoveStrays(self.device)
 
     def collate(self, examples: list[Any]) -> Any:
         return torch.utils.data.default_collate(examples)

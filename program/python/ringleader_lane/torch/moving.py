@@ -4,17 +4,24 @@ from __future__ import annotations
 
 import copy
 import dataclasses
+import functools
 import inspect
+import warnings
 from collections.abc import Callable, Iterator, Mapping, MutableMapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import torch
 from torch.nn import functional
+from torch.optim.optimizer import (
+    register_optimizer_step_post_hook,
+    register_optimizer_step_pre_hook,
+)
 from torch.utils._pytree import tree_leaves, tree_map_only
 
 from ..core.dynamo import without_dynamo
 from .bulk import CPU
+from .private import find_top_mode, has_step_hooks
 
 READERS = (torch.Tensor.numpy, torch.Tensor.__array__)  # of the host's memory
 # These want sizes in their second argument on the host. Some crash without a check.
@@ -90,12 +97,14 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
         """trains: an array of a GPU's tensor is read-only, since a write would not reach it."""
         super().__init__()
         self.device, self.trains = device, trains
+        self.has_moved = False
 
     def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
         keywords = kwargs or {}
         if is_compiling():
             return func(*args, **keywords)
-        args = move_sizes(func, args)
+        if func in SIZED and (sized := move_sizes(func, args)) is not args:
+            args, self.has_moved = sized, True
         try:
             return func(*args, **keywords)
         except (RuntimeError, TypeError):
@@ -107,6 +116,7 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
     def repeat_on(
         self, device: torch.device, func: Callable[..., Any], args: Any, keywords: dict[str, Any]
     ) -> Any:
+        self.has_moved = True
         args, keywords = tree_map_only(torch.Tensor, lambda t: t.to(device), (args, keywords))
         args = move_sizes(func, args)
         if func in READERS and self.trains:
@@ -137,17 +147,107 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
         return self.device if generator is None else generator.device
 
 
+class MoveInLoss(MoveStrays):
+    """Has a type of its own because Dynamo keeps a graph for each stack of modes, but not for each
+    default type. A function that evaluate calls too would otherwise reuse the wrong graph.
+    """
+
+
 @contextmanager
 def compute_on(device: torch.device) -> Iterator[None]:
-    """Makes new tensors on a GPU, and moves those of the host where an operator needs that."""
+    """Makes new tensors on a GPU, and moves those of the host where an operator needs that.
+
+    It takes two modes, and serves the runs that began without the correction GPU_DEFAULT.
+    """
     with device, MoveStrays(device, trains=True):
         yield
+
+
+@contextmanager
+def default_to_gpu() -> Iterator[None]:
+    """Makes new tensors on the GPU. Unlike `with device`, it costs an operator nothing."""
+    silence_deprecation()
+    with ExitStack() as undo:
+        # A mode turns off this shortcut of frozen layers, which must not give other bits.
+        if attention := getattr(torch.backends, "mha", None):  # since PyTorch 2.3
+            undo.callback(attention.set_fastpath_enabled, attention.get_fastpath_enabled())
+            attention.set_fastpath_enabled(False)
+        # The compiler's caches on disk do not know the default type.
+        config: Any = getattr(torch.compiler, "config", None)
+        if (tag := getattr(config, "cache_key_tag", None)) is not None:
+            undo.callback(setattr, config, "cache_key_tag", tag)
+            config.cache_key_tag = f"{tag} default_to_gpu"
+        set_default_type("torch.cuda.FloatTensor")
+        undo.callback(set_default_type, "torch.FloatTensor")
+        yield
+
+
+def set_default_type(name: str) -> None:
+    """Changes only the default's device."""
+    dtype = torch.get_default_dtype()
+    torch.set_default_tensor_type(name)
+    torch.set_default_dtype(dtype)
+
+
+@functools.cache
+def silence_deprecation() -> None:
+    """The first call of a process recommends set_default_device, which is a mode."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        set_default_type("torch.FloatTensor")
+
+
+@contextmanager
+def move_in_update(device: torch.device) -> Iterator[None]:
+    """Enters MoveStrays, and leaves it while one of PyTorch's own optimizers steps.
+
+    Such a step has nothing to move, and reads attributes of each parameter many times.
+    """
+    mode, active = MoveStrays(device, trains=True), ExitStack()
+    stepping: list[object] = []  # the optimizer for which the mode is left
+
+    def call_closure(closure: Callable[[], Any]) -> Any:
+        with mode:
+            return closure()
+
+    def leave(optimizer: Any, args: Any, keywords: dict[str, Any]) -> Any:
+        if is_compiling() or find_top_mode() is not mode or has_step_hooks(optimizer):
+            return None
+        if not type(optimizer).__module__.startswith("torch.optim."):
+            return None
+        stepping.append(optimizer)
+        active.close()
+        closure = keywords.get("closure", args[1] if len(args) > 1 else None)
+        return args[:1], {"closure": functools.partial(call_closure, closure)} if closure else {}
+
+    def enter(optimizer: Any, *_: Any) -> None:
+        if stepping and stepping[0] is optimizer:
+            stepping.clear()
+            active.enter_context(mode)
+
+    with active, register_optimizer_step_pre_hook(leave), register_optimizer_step_post_hook(enter):
+        active.enter_context(mode)
+        yield
+
+
+@contextmanager
+def leave_mode() -> Iterator[None]:
+    """Spares a part of an update the cost of MoveStrays. It must not mix devices."""
+    mode: Any = find_top_mode()
+    if not issubclass(type(mode), MoveStrays):
+        yield
+        return
+    mode.__exit__(None, None, None)
+    try:
+        yield
+    finally:
+        mode.__enter__()
 
 
 def move_sizes(func: Callable[..., Any], args: Any) -> Any:
     """Returns the arguments of a call, with those sizes on the host that it reads there."""
     sizes = args[1] if len(args) > 1 and func in SIZED else None
-    if isinstance(sizes, torch.Tensor) and sizes.dtype == torch.int64:
+    if isinstance(sizes, torch.Tensor) and sizes.dtype == torch.int64 and sizes.is_cuda:
         return (args[0], sizes.cpu(), *args[2:])
     return args
 

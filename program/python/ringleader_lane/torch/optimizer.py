@@ -15,9 +15,9 @@ import numpy
 import torch
 
 from ..core.offloadmessages import UpdateVectorsRequest
-from .bulk import CPU
+from .bulk import CPU, upload_numbers
 from .fused import Fused, Kernels
-from .mean import hash_vectors, make_padded, upload_numbers
+from .mean import hash_vectors, make_padded
 
 CHUNK = 1 << 24  # elements that are updated at a time, so that the scratch tensor stays small
 
@@ -73,7 +73,6 @@ class Vectors:
         self.vectors = [t[:size].copy_(v) for t, v in zip(self.padded, on_host, strict=True)]
         self.parameters = self.vectors[0]
         self.scratch = self.parameters.new_empty(min(size, CHUNK))
-        self.uploading: list[Any] = []  # arrays that the GPU may read until the next wait
 
     def save(self, on_host: Sequence[torch.Tensor]) -> None:
         for target, vector in zip(on_host, self.vectors, strict=True):
@@ -83,7 +82,7 @@ class Vectors:
         return hash_vectors(self.padded)
 
     def update(self, request: UpdateVectorsRequest, gradient: torch.Tensor) -> None:
-        """Applies the mean gradient, and may overwrite it. Wait for the GPU before the next call."""
+        """Applies the mean gradient, and may overwrite it."""
         if statistics := request["attached"][0]:
             values = upload_numbers(statistics, "float32", self.device)
             self.parameters[: len(values)].copy_(values)
@@ -121,7 +120,6 @@ class Vectors:
             scalars.append(request["rule"] == "lion")
         ends = numpy.array(request["ends"], numpy.int64).clip(max=len(gradient))
         table = numpy.array([request["by_run"][name] for name in by_run], numpy.float32)
-        self.uploading = [ends, table]
         kernels.launch(
             kernel,
             -(-len(gradient) // PER_THREAD),

@@ -1,10 +1,11 @@
-"""The private names of PyTorch that the trainers and the fused kernels use."""
+"""The private names of PyTorch that the trainers and the code for GPUs use."""
 
 from __future__ import annotations
 
 from collections.abc import Sized
 
 import torch
+from torch.optim.optimizer import _global_optimizer_post_hooks
 from torch.utils import _pytree
 from torch.utils.data import DataLoader
 from torch.utils.data._utils import worker
@@ -19,6 +20,17 @@ OF_SCHEDULER = ("_last_lr", "last_epoch")  # the attributes that tell its progre
 def get_stream_handle(ordinal: int) -> int:
     """Returns the driver's handle of this thread's current stream on a GPU."""
     return torch._C._cuda_getCurrentRawStream(ordinal)
+
+
+def find_top_mode() -> object:
+    """Returns the TorchFunctionMode that was entered last, or None."""
+    return torch.overrides._get_current_function_mode()
+
+
+def has_step_hooks(optimizer: torch.optim.Optimizer) -> bool:
+    """Tells whether the step of an optimizer calls hooks of its own, or several common ones after it."""
+    own = optimizer._optimizer_step_pre_hooks or optimizer._optimizer_step_post_hooks
+    return bool(own) or len(_global_optimizer_post_hooks) > 1
 
 
 def count_hooks(layer: torch.nn.Module) -> list[int]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import mmap
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -14,11 +15,11 @@ from ..core.functions import Functions, Loss
 from ..core.memory import drop_writes, release_memory
 from ..core.messages import BindRequest, ShardExtra, ShardRequest
 from ..step.spans import Spans
-from .bulk import CPU, clone_tensors, copy_tensors, transfer_tensors
+from .bulk import CPU, copy_tensors
 from .devicesum import READ_ONLY, Pin
 from .model import TorchModel
 from .optimizer import Vectors
-from .tensors import cut_vector, wrap_memory
+from .tensors import Tensors, cut_vector, find_tensor, wrap_memory
 from .watch import Watch
 
 
@@ -31,6 +32,7 @@ class TorchProgram(TorchModel):
         super().__init__(functions, config, device)
         self.statistics: list[str] = []  # names of the buffers that are part of the state
         self.vectors: Vectors | None = None  # None: the worker updates the parameters
+        self.parts: Tensors = {}  # of the vectors' parameters
         self.aliases = super().list_aliases()
         self.first = {name: t for name, t in self.first.items() if name not in self.parameters}
 
@@ -81,6 +83,7 @@ class TorchProgram(TorchModel):
         self.memory, self.hash_instead_of_mprotect = parameters, request["hash_instead_of_mprotect"]
         self.vector, self.shapes = wrap_memory(parameters), shapes
         self.state = cut_vector(self.vector, shapes)
+        self.place_statistics()
         self.pin = Pin(self.device, READ_ONLY)
         if request["trains"] and not self.hash_instead_of_mprotect:
             self.pin.hold(self.vector)
@@ -101,11 +104,20 @@ class TorchProgram(TorchModel):
             self.watch.protect(self.watch.held.keys() - self.statistics, read_only=self.parameters)
         self.watch.renew()
 
+    def place_statistics(self) -> None:
+        """Keeps them in two vectors, before and after a shard, which take one copy each."""
+        shapes = {name: self.shapes[name] for name in self.statistics}
+        self.before = self.vector[: sum(map(math.prod, shapes.values()))].to(self.device)
+        self.written = torch.empty_like(self.before)
+        self.state.update(cut_vector(self.before, shapes))
+        self.written_parts = list(cut_vector(self.written, shapes).values())
+
     def load_vectors(self, files: Sequence[int]) -> int:
         """Copies the parameters and the moments to the GPU, and returns their hash."""
-        self.vectors = None  # the GPU need not hold two states
+        self.vectors, self.parts = None, {}  # the GPU need not hold two states
         vectors = Vectors([wrap_memory(map_memory(f, writable=False)) for f in files], self.device)
-        self.vectors, loaded = vectors, vectors.hash()
+        loaded = vectors.hash()
+        self.vectors, self.parts = vectors, cut_vector(vectors.parameters, self.shapes)
         return loaded
 
     def save_vectors(self, files: Sequence[int]) -> None:
@@ -115,20 +127,21 @@ class TorchProgram(TorchModel):
     def load_parameters(self) -> None:
         """Reads what the last update has written."""
         if self.device != CPU:
-            vector = self.vectors.parameters if self.vectors else self.vector.to(self.device)
-            on_device = cut_vector(vector, self.shapes)
+            on_device = self.parts or cut_vector(self.vector.to(self.device), self.shapes)
             targets = [p.data for p in self.parameters.values()]
             copy_tensors(targets, [on_device[name] for name in self.parameters])
-            first = clone_tensors([on_device[name] for name in self.statistics])
-            self.state.update(zip(self.statistics, first, strict=True))
+            if self.statistics:  # they are the first tensors of the vector
+                vector = self.vectors.parameters if self.vectors else self.vector
+                self.before.copy_(vector[: len(self.before)])
         elif self.hash_instead_of_mprotect:
             drop_writes(self.memory)
 
     def load_statistics(self) -> None:
         """Gives the layers copies of the statistics: all shards of a step begin with the same."""
-        if self.statistics:
-            buffers = [self.network.get_buffer(name) for name in self.statistics]
-            copy_tensors(buffers, [self.state[name] for name in self.statistics])
+        copy_tensors(self.list_statistics(), [self.state[name] for name in self.statistics])
+
+    def list_statistics(self) -> list[torch.Tensor]:
+        return [find_tensor(self.network, name) for name in self.statistics]
 
     def prepare_step(self) -> None:
         """Does nothing: bind has prepared the model."""
@@ -158,6 +171,8 @@ class TorchProgram(TorchModel):
     ) -> ShardExtra:
         """Adds the gradient to the worker's memory. again calls loss with the same examples."""
         self.run_backward(loss.total, early)
+        with torch.no_grad():
+            copy_tensors(self.written_parts, self.list_statistics())
         self.check_tensors(again)
         if self.statistics and not self.gradient.words:  # they are the first tensors of the vector
             values = self.read_statistics()
@@ -165,8 +180,8 @@ class TorchProgram(TorchModel):
         return {}
 
     def read_statistics(self) -> torch.Tensor:
-        buffers = transfer_tensors([self.network.get_buffer(n) for n in self.statistics], CPU)
-        values = torch.cat([buffer.detach().reshape(-1).float() for buffer in buffers])
+        """Returns the statistics that the last shard has left."""
+        values = self.written.to(CPU)
         if self.doubts and not values.isfinite().all():
             raise NotFinite("loss writes NaN or infinity to a running statistic", "loss")
         return values

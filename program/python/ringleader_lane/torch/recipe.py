@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import mmap
 from collections.abc import Callable, Collection
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from typing import Any
 
 import torch
@@ -27,6 +27,7 @@ from .tensors import (
     dense_strides,
     list_tensors,
     load_tensors,
+    read_layout,
     replace_tensor,
     store_tensor,
     wrap_memory,
@@ -67,6 +68,7 @@ class TorchRecipe(TorchModel):
         self.hash_instead_of_mprotect = False
         self.settings: Settings = {}
         self.watch: Watch | None = None  # None: the next shard prepares the model
+        self.last_watch: Watch | None = None  # without slots, it serves while no tensor moves
         self.is_new = False  # no shard has begun since the model was prepared
         self.hooks: tuple[list[int], Callable[[int], None]] | None = None  # for Spans
         self.pristine: Tensors = {}  # the values of the buffers at the beginning of the step
@@ -136,7 +138,8 @@ class TorchRecipe(TorchModel):
 
     def list_written(self) -> set[str]:
         """Returns the buffers that a shard may write in place."""
-        return {name for name, _ in self.network.named_buffers()} & self.first.keys()
+        layout = read_layout(self.network)
+        return (layout.stored.keys() - layout.parameters.keys()) & self.first.keys()
 
     def prepare_model(self) -> Watch:
         """Makes the model that of the settings, and begins to watch it."""
@@ -166,7 +169,10 @@ class TorchRecipe(TorchModel):
         self.tables = {n: p for n, p in self.parameters.items() if n in tables}
         self.arrange_gradient(self.parameters, tables)
         self.flags = {n: (t, t.requires_grad) for n, t in tensors.items() if n not in buffers}
-        watch = Watch(self.network, self.device)
+        watch = self.last_watch
+        if watch is None or watch.counted or not watch.first.is_unchanged():
+            watch = Watch(self.network, self.device)
+            self.last_watch = None if self.slots else watch
         if self.slots and not self.hash_instead_of_mprotect:
             watch.protect(watch.held.keys() - stored, read_only=stored - buffers)
         if self.hooks and not self.spans:
@@ -293,6 +299,9 @@ class TorchRecipe(TorchModel):
         """Undoes what a loss that has failed has done to the buffers."""
         if self.watch is not None:
             self.restore_buffers(self.pristine)
+            for name in self.pristine:  # it may have assigned other tensors
+                with suppress(KeyError, AttributeError, RuntimeError):  # see take_changes
+                    replace_tensor(self.network, name, self.watch.held[name])
 
 
 def is_like(a: torch.Tensor, b: torch.Tensor) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from collections.abc import Iterable
 from typing import Any
 
 import numpy
@@ -11,7 +12,7 @@ import torch
 from ..core.messages import Settings
 from ..core.tensorfile import Stored
 from ..state.trees import decode_tree, encode_tree
-from .tensors import load_tensor, store_tensor
+from .tensors import load_tensor, read_layout, store_tensor
 
 
 def has_extra_state(layer: torch.nn.Module) -> bool:
@@ -20,27 +21,35 @@ def has_extra_state(layer: torch.nn.Module) -> bool:
 
 def read_settings(network: torch.nn.Module) -> Settings:
     """Returns the settings but for stored and summed."""
+    layout = read_layout(network)
     return {
-        "trained": [name for name, p in network.named_parameters() if p.requires_grad],
-        "resting": [name for name, layer in network.named_modules() if not layer.training],
+        "trained": [name for name, p in layout.parameters.items() if p.requires_grad],
+        "resting": [name for name, layer in layout.layers.items() if not layer.training],
         "extra": read_extra(network),
     }
 
 
 def read_extra(network: torch.nn.Module) -> Any:
-    layers = network.named_modules()
+    layers = read_layout(network).layers.items()
     extra = {name: layer.get_extra_state() for name, layer in layers if has_extra_state(layer)}
     return encode_tree(extra, "get_extra_state()", put_inline)
 
 
 def apply_settings(network: torch.nn.Module, settings: Settings) -> None:
     trained, resting = set(settings["trained"]), set(settings["resting"])
-    for name, p in network.named_parameters():
-        p.requires_grad_(name in trained)
-    for name, layer in network.named_modules():
-        layer.training = name not in resting
+    layout = read_layout(network)
+    for name, p in layout.parameters.items():
+        if p.requires_grad != (name in trained):
+            p.requires_grad_(name in trained)
+    set_modes((layer, name not in resting) for name, layer in layout.layers.items())
     for name, extra in decode_tree(settings["extra"], get_inline).items():
         network.get_submodule(name).set_extra_state(extra)
+
+
+def set_modes(modes: Iterable[tuple[torch.nn.Module, bool]]) -> None:
+    for layer, mode in modes:
+        if layer.training != mode:  # an assignment takes microseconds
+            layer.training = mode
 
 
 def put_inline(_: str, array: Any) -> Any:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import mmap
+import operator
 import os
 import warnings
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any, ClassVar
 
 import torch
 
@@ -15,13 +18,81 @@ from ..core.errors import Refused
 from ..core.fingerprint import split_tensor
 from ..core.memory import hash_memory, view_memory
 from ..core.tensorfile import OPTIMIZER, TYPES, Stored
-from .bulk import CPU
-from .devicehash import hash_on_device
+from .bulk import CPU, view_bytes
+from .devicehash import begin_hashes
 
 MAX_THREADS, THREAD_BYTES = 8, 16 << 20  # that hash a model, and the least that each gets
 
 Tensors = dict[str, torch.Tensor]
 Visit = Callable[[torch.Tensor, memoryview], None]
+
+chain = itertools.chain.from_iterable
+read_members = operator.attrgetter("_modules", "_parameters", "_buffers")
+read_unsaved = operator.attrgetter("_non_persistent_buffers_set")
+
+
+def is_strided(t: torch.Tensor) -> bool:
+    return t.layout == torch.strided and not t.is_nested
+
+
+class Layout:
+    """The layers and tensors of a model, by name. Callers must not change its dicts.
+
+    It follows from what the layers hold under which keys. Comparing that runs in C, and takes a
+    fraction of the time of PyTorch's recursive generators.
+    """
+
+    latest: ClassVar[Layout | None] = None
+
+    def __init__(self, network: torch.nn.Module) -> None:
+        self.network, self.layers = network, dict(network.named_modules())
+        self.parameters = dict(network.named_parameters())
+        self.stored: Tensors = {}  # see list_tensors
+        self.others: Tensors = {}
+        seen = set()
+        for prefix, layer in self.layers.items():
+            for key, t in (*layer._parameters.items(), *layer._buffers.items()):
+                if t is not None and id(t) not in seen:
+                    seen.add(id(t))
+                    is_stored = is_strided(t) and key not in layer._non_persistent_buffers_set
+                    kind = self.stored if is_stored else self.others
+                    kind[f"{prefix}.{key}" if prefix else key] = t
+        # A script module has wrappers in the place of dicts. Its layout is read anew each time.
+        holders = chain(map(read_members, self.layers.values()))
+        self.is_plain = all(isinstance(holder, dict) for holder in holders)
+        self.keys, self.members = self.list_members() if self.is_plain else ([], [])
+
+    def list_members(self) -> tuple[list[Any], list[Any]]:
+        holders = list(chain(map(read_members, self.layers.values())))
+        unsaved = list(map(read_unsaved, self.layers.values()))
+        filled = list(filter(None, holders))
+        keys = [
+            *map(len, holders),
+            *map(len, unsaved),
+            *chain(filled),
+            *chain(filter(None, unsaved)),
+        ]
+        return keys, list(chain(map(dict.values, filled)))
+
+    def is_current(self) -> bool:
+        if not self.is_plain:
+            return False
+        keys, members = self.list_members()
+        return keys == self.keys and all(map(operator.is_, members, self.members))
+
+
+def read_layout(network: torch.nn.Module) -> Layout:
+    """Returns the same object for as long as the model has the same layers and tensors."""
+    layout = Layout.latest
+    if layout is None or layout.network is not network or not layout.is_current():
+        layout = Layout.latest = Layout(network)
+    return layout
+
+
+def name_layers(network: torch.nn.Module) -> dict[str, torch.nn.Module]:
+    """Is named_modules(prefix="model")."""
+    layers = read_layout(network).layers.items()
+    return {f"model.{name}" if name else "model": layer for name, layer in layers}
 
 
 def list_tensors(network: torch.nn.Module) -> tuple[Tensors, Tensors]:
@@ -30,21 +101,8 @@ def list_tensors(network: torch.nn.Module) -> tuple[Tensors, Tensors]:
     A tensor with several names has only the first. Sparse and jagged ones count as others: no
     checkpoint has them, so they must keep their first values.
     """
-    stored: Tensors = {}
-    others: Tensors = {}
-    seen = set()
-    for prefix, layer in network.named_modules():
-        for key, t in (*layer._parameters.items(), *layer._buffers.items()):
-            if t is not None and id(t) not in seen:
-                seen.add(id(t))
-                is_stored = is_strided(t) and key not in layer._non_persistent_buffers_set
-                kind = stored if is_stored else others
-                kind[f"{prefix}.{key}" if prefix else key] = t
-    return stored, others
-
-
-def is_strided(t: torch.Tensor) -> bool:
-    return t.layout == torch.strided and not t.is_nested
+    layout = read_layout(network)
+    return dict(layout.stored), dict(layout.others)
 
 
 def move_module(network: torch.nn.Module, device: torch.device) -> None:
@@ -77,16 +135,28 @@ def list_aliases(network: torch.nn.Module) -> dict[str, str]:
     return {key: names[id(t)] for key, t in entries if names.get(id(t), key) != key}
 
 
+def find_place(network: torch.nn.Module, name: str) -> tuple[Any, str]:
+    """Returns the dict that has a parameter or a buffer, and its key. get_buffer is much slower."""
+    *path, key = name.split(".")
+    layer: Any = network
+    for part in path:
+        layer = layer._modules[part]
+    return layer._buffers if key in layer._buffers else layer._parameters, key
+
+
+def find_tensor(network: torch.nn.Module, name: str) -> torch.Tensor:
+    holder, key = find_place(network, name)
+    found: torch.Tensor = holder[key]
+    return found
+
+
 def replace_tensor(network: torch.nn.Module, name: str, value: torch.Tensor) -> None:
     """Gives a parameter or a buffer other memory."""
-    prefix, _, key = name.rpartition(".")
-    layer = network.get_submodule(prefix)
-    old = layer._buffers[key] if key in layer._buffers else layer._parameters[key]
-    assert old is not None
-    if key in layer._buffers and old.grad_fn is not None:
-        layer._buffers[key] = value  # .data would keep the graph
+    holder, key = find_place(network, name)
+    if holder[key].grad_fn is not None:
+        holder[key] = value  # .data would keep the graph
     else:
-        old.data = value
+        holder[key].data = value
 
 
 def dense_strides(t: torch.Tensor) -> tuple[int, ...]:
@@ -95,7 +165,8 @@ def dense_strides(t: torch.Tensor) -> tuple[int, ...]:
 
 
 def is_dense(t: torch.Tensor) -> bool:
-    return bool(t.is_contiguous() or t.stride() == dense_strides(t))
+    is_usual = t.is_contiguous() or t.is_contiguous(memory_format=torch.channels_last)
+    return bool(is_usual or t.stride() == dense_strides(t))
 
 
 def wrap_memory(memory: mmap.mmap, dtype: torch.dtype = torch.float32) -> torch.Tensor:
@@ -106,7 +177,7 @@ def wrap_memory(memory: mmap.mmap, dtype: torch.dtype = torch.float32) -> torch.
 
 def cut_vector(vector: torch.Tensor, shapes: dict[str, list[int]]) -> Tensors:
     """Returns the tensors that lie one behind the other in a vector."""
-    parts = vector.split([math.prod(shape) for shape in shapes.values()])
+    parts = vector.split([math.prod(shape) for shape in shapes.values()]) if shapes else ()
     return {name: part.view(shapes[name]).data for name, part in zip(shapes, parts, strict=True)}
 
 
@@ -122,8 +193,7 @@ def make_dense(t: torch.Tensor) -> torch.Tensor:
 
 def flat_bytes(t: torch.Tensor) -> torch.Tensor:
     """Returns the memory of make_dense(t) as uint8."""
-    dense = make_dense(t).detach()
-    return dense.as_strided([dense.numel()], [1]).view(torch.uint8)
+    return view_bytes(make_dense(t))
 
 
 def hash_on_host(tensors: list[torch.Tensor], visit: Visit) -> list[int]:
@@ -153,17 +223,26 @@ def hash_tensors(
 
     On a CPU, visit gets each tensor and its bytes while they are in the cache, on any thread.
     """
-    tensors = list(tensors)
+    return begin_hashing(list(tensors), device, visit)()
+
+
+def begin_hashing(
+    tensors: list[torch.Tensor], device: torch.device, visit: Visit = lambda *_: None
+) -> Callable[[], list[int]]:
+    """Is hash_tensors for the present values, but only a call of the result waits for a GPU."""
     if not all(map(is_strided, tensors)):
-        return [sum(hash_tensors(split_tensor(t), device, visit)) for t in tensors]
-    if device == CPU:
-        return hash_on_host(tensors, visit)
-    return hash_on_device(list_memories(tensors, device))
+        hashes = [sum(hash_tensors(split_tensor(t), device, visit)) for t in tensors]
+    elif device == CPU:
+        hashes = hash_on_host(tensors, visit)
+    else:
+        read = begin_hashes(list_dense(tensors, device), wants_total=False)
+        return lambda: read()[0]
+    return lambda: hashes
 
 
-def list_memories(tensors: Iterable[torch.Tensor], device: torch.device) -> list[torch.Tensor]:
-    """Returns the bytes of strided tensors, on a device."""
-    return [flat_bytes(t if t.device.type == device.type else t.to(device)) for t in tensors]
+def list_dense(tensors: Iterable[torch.Tensor], gpu: torch.device) -> list[torch.Tensor]:
+    """Returns strided tensors without gaps, on a GPU."""
+    return [make_dense(t if t.is_cuda else t.detach().to(gpu)) for t in tensors]
 
 
 def can_store(t: torch.Tensor) -> bool:

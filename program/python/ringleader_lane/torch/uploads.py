@@ -43,7 +43,7 @@ class Uploads:
             if inode in self.sources:
                 os.close(file)
                 continue
-            source = wrap_memory(map_memory(file, writable=False), torch.int32)
+            source = wrap_memory(map_memory(file, writable=False), self.words.dtype)
             pin = Pin(self.words.device, READ_ONLY)
             pin.hold(source)
             self.sources[inode] = source, pin

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import linecache
 import re
 import sys
@@ -17,7 +18,15 @@ from ..core.errors import Refused
 from ..core.fingerprint import checksum, split_tensor
 from ..core.memory import hash_memory, protect_memory
 from .bulk import CPU
-from .tensors import hash_tensors, is_dense, is_strided, list_tensors, replace_tensor
+from .tensors import (
+    begin_hashing,
+    hash_tensors,
+    is_dense,
+    is_strided,
+    list_tensors,
+    read_layout,
+    replace_tensor,
+)
 
 MAX_TRACED = 16 << 20  # bytes of a tensor that is hashed after each line
 
@@ -25,22 +34,16 @@ MAX_TRACED = 16 << 20  # bytes of a tensor that is hashed after each line
 class Structure:
     """Tells quickly that a model has the same layers and tensors as before, in the same memory."""
 
-    def __init__(self, network: torch.nn.Module, tensors: list[torch.Tensor]) -> None:
-        self.layers, self.tensors = list(network.modules()), tensors  # keep their ids taken
-        self.first = self.describe()
+    def __init__(self, network: torch.nn.Module) -> None:
+        self.layout = read_layout(network)
+        self.tensors = {**self.layout.stored, **self.layout.others}
+        self.first = self.describe() if all(map(is_strided, self.tensors.values())) else None
 
     def describe(self) -> list[Any]:
-        found: list[Any] = [(t.data_ptr(), t.shape, t.dtype) for t in self.tensors]
-        for layer in self.layers:
-            for members in layer._parameters, layer._buffers, layer._modules:
-                if members:
-                    found += members.keys()
-                    found += map(id, members.values())
-            found.append(len(layer._non_persistent_buffers_set))
-        return found
+        return [(t.data_ptr(), t.shape, t.stride(), t.dtype) for t in self.tensors.values()]
 
     def is_unchanged(self) -> bool:
-        return self.describe() == self.first
+        return self.first is not None and self.layout.is_current() and self.describe() == self.first
 
 
 class Watch:
@@ -57,8 +60,9 @@ class Watch:
         self.held = {name: t.detach() for name, t in self.tensors.items()}  # keeps the memory
         self.edges: dict[str, list[memoryview]] = {}  # partial pages that mprotect cannot cover
         self.counted: set[str] = set()  # tensors that are judged by PyTorch's count of writes
-        self.marks: dict[str, Any] = {}
-        self.structure: Structure | None = None  # of the model, when it last had no change
+        self.read_marks: Callable[[], dict[str, Any]] = dict  # of the right values
+        # The model's structure at first, and when it last had no change.
+        self.first = self.structure = Structure(network)
 
     def protect(self, names: Collection[str], read_only: Collection[str]) -> None:
         """Protects tensors on the CPU. The memory of those that are read_only is protected."""
@@ -72,23 +76,27 @@ class Watch:
 
     def renew(self) -> None:
         """Takes the present values for the right ones."""
-        self.marks = self.mark_tensors()
+        self.read_marks = functools.cache(self.mark_tensors())
 
-    def mark_tensors(self) -> dict[str, Any]:
+    def mark_tensors(self) -> Callable[[], dict[str, Any]]:
+        """Marks the present values. Only a call of the result waits for a GPU."""
         whole = [name for name in self.held if name not in self.edges and name not in self.counted]
-        hashes = hash_tensors((self.held[name] for name in whole), self.device) if whole else []
+        read_hashes = begin_hashing([self.held[name] for name in whole], self.device)
         edges = {name: list(map(hash_memory, parts)) for name, parts in self.edges.items() if parts}
         counts = {name: self.held[name]._version for name in self.counted}
-        return {**dict(zip(whole, hashes, strict=True)), **edges, **counts}
+        return lambda: {**dict(zip(whole, read_hashes(), strict=True)), **edges, **counts}
 
     def find_changes(self) -> dict[str, torch.Tensor | None]:
         """Returns the tensors that have other values, by name; None: it is gone.
 
         A buffer outside of state_dict that is new, or has another shape, is a cache and no change.
         """
-        marks = self.mark_tensors()
-        if marks == self.marks and self.structure and self.structure.is_unchanged():
-            return {}
+        read_marks = self.mark_tensors()
+        has_same_form = self.structure.is_unchanged()  # while the GPU computes
+        before, marks = self.read_marks(), read_marks()
+        if has_same_form:
+            tensors, names = self.structure.tensors, () if marks == before else self.held
+            return {n: tensors[n] for n in names if marks.get(n) != before.get(n) and n in tensors}
         stored, caches = list_tensors(self.network)
         changes: dict[str, torch.Tensor | None] = {
             name: t for name, t in stored.items() if name not in self.held
@@ -98,11 +106,10 @@ class Watch:
             if now is None or describe_form(now) != describe_form(held):
                 if name not in self.caches:
                     changes[name] = now
-            elif marks.get(name) != self.marks.get(name) or self.is_replaced(name, now):
+            elif marks.get(name) != before.get(name) or self.is_replaced(name, now):
                 changes[name] = now
-        tensors = [*stored.values(), *caches.values()]
-        if not changes and all(map(is_strided, tensors)):
-            self.structure = Structure(self.network, tensors)
+        if not changes:
+            self.structure = Structure(self.network)
         return changes
 
     def is_replaced(self, name: str, now: torch.Tensor) -> bool:

@@ -10,6 +10,7 @@ import contextlib
 import enum
 import functools
 import math
+import operator
 from collections.abc import Collection, Iterable, Iterator
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -42,11 +43,31 @@ class AttributeKey(NamedTuple):
         return ".".join(self).replace(" .", " ")
 
 
+class Listing:
+    """The attributes of an owner. Most are scalars, which stay the same objects from scan to scan."""
+
+    def __init__(self, name: str, owner: Owner) -> None:
+        listed = owner.list_attributes()
+        self.owner, self.names = owner, list(owner.attributes)
+        self.scalars = {n: x for n, x in listed.items() if type(x) in SCALARS}
+        self.described = {
+            AttributeKey(name, n): describe_value(x, ()) for n, x in self.scalars.items()
+        }
+        self.others = [AttributeKey(name, n) for n in listed if n not in self.scalars]
+
+    def is_current(self, owner: Owner) -> bool:
+        if owner is not self.owner or owner.is_metric or list(owner.attributes) != self.names:
+            return False
+        values = map(owner.attributes.__getitem__, self.scalars)
+        return all(map(operator.is_, values, self.scalars.values()))
+
+
 class Tracker:
     def __init__(self) -> None:
         self.owners: dict[str, Owner] = {}
         self.known: set[int] = set()  # ids of the owners, and of what the state has in other ways
         self.seen: dict[AttributeKey, object] = {}  # describe_value at the last scan
+        self.listings: dict[str, Listing] = {}  # by owner, at the last scan
         self.first: dict[AttributeKey, object] = {}  # of the beginning; see is_lasting
         self.functions: dict[AttributeKey, object] = {}  # that each process has
         self.foreign: set[str] = set()  # the owners that are objects of libraries
@@ -116,12 +137,19 @@ class Tracker:
     def scan(self, *kinds: str) -> set[AttributeKey]:
         """Returns the attributes that have changed since the last scan, unless they are kept."""
         owners = self.list_owners(*kinds)
-        now = {
-            AttributeKey(name, attribute): describe_value(value, self.known)
-            for name, owner in owners.items()
-            for attribute, value in owner.list_attributes().items()
-            if (name, attribute) not in self.kept
-        }
+        now: dict[AttributeKey, object] = {}
+        for name, owner in owners.items():
+            if not owner.attributes and not owner.is_metric:  # as most parameters
+                continue
+            listing = self.listings.get(name)
+            if not (listing and listing.is_current(owner)):
+                listing = self.listings[name] = Listing(name, owner)
+            now.update(listing.described)
+            for key in listing.others:
+                if key not in self.kept:
+                    now[key] = describe_value(owner.attributes[key.name], self.known)
+        for key in self.kept:
+            now.pop(key, None)
         gone = {key for key in self.seen.keys() - now.keys() - self.kept if key.owner in owners}
         changed = {key for key, text in now.items() if self.seen.get(key, MISSING) != text}
         for key in gone:

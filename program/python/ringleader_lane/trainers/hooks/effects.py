@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import torch
 
 from ...torch.private import OF_SCHEDULER, count_hooks, list_unsaved_buffers
-from ...torch.tensors import hash_tensors, list_tensors
+from ...torch.tensors import hash_tensors, list_tensors, name_layers
 from ..attributes.metrics import is_metric
 from ..attributes.values import describe_value
 from .host import Host
@@ -67,7 +67,7 @@ def describe_training(adapter: Host) -> tuple[ModelSketch, object, Rates, bool]:
 
 def describe_structure(adapter: Host) -> dict[str, object]:
     """Returns what the state of a job cannot have, by the words for it."""
-    loader, layers = adapter.loader, adapter.network.named_modules(prefix="model")
+    loader, layers = adapter.loader, name_layers(adapter.network).items()
     sized = loader.dataset, getattr(loader.batch_sampler, "sampler", None)
     sizes = [len(x) for x in sized if isinstance(x, Sized)]
     sizes += [getattr(loader.batch_sampler, name, 0) for name in ("batch_size", "drop_last")]
@@ -82,11 +82,10 @@ def describe_layer(name: str, layer: torch.nn.Module) -> dict[str, object]:
         public = {n: x for n, x in vars(layer).items() if n[0] != "_"}
         settings = {n: x for n, x in public.items() if type(x) in (int, float, str)}
         return {f"the settings of {name}": (type(layer), settings)}
-    return {
+    found: dict[str, object] = {
         f"the layers at {name}": (id(layer), type(layer)),
         f"the forward or backward hooks of {name}": count_hooks(layer),
-        **{
-            f"{name}.{n}, a buffer with persistent=False": describe_value(buffer, ())
-            for n, buffer in list_unsaved_buffers(layer).items()
-        },
     }
+    for key, buffer in list_unsaved_buffers(layer).items():
+        found[f"{name}.{key}, a buffer with persistent=False"] = describe_value(buffer, ())
+    return found

@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Iterator
 
 from ...core.objections import add_objection
+from ...torch.moving import leave_mode
 from ..attributes.metrics import merge_metric
 from ..attributes.tracker import AttributeKey
 from ..attributes.writes import apply_write
@@ -29,10 +30,12 @@ class UpdateMerger:
         """Yields the reports of each round."""
         batches = self.adapter.batches
         rounds: list[list[ShardReport]] = [[] for _ in range(batches.count_rounds(step))]
-        for report in self.begin_update():
-            rounds[batches.find_round(step, report["shard"])].append(report)
+        with leave_mode():
+            for report in self.begin_update():
+                rounds[batches.find_round(step, report["shard"])].append(report)
         yield rounds
-        self.end_update(step + 1)
+        with leave_mode():
+            self.end_update(step + 1)
 
     def begin_update(self) -> list[ShardReport]:
         state = self.state

@@ -7,6 +7,9 @@ from typing import Any
 
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
+from ...torch.moving import leave_mode
+from ...torch.settings import set_modes
+from ...torch.tensors import read_layout
 from ...usercode.clocks import Reading, unmark_reading
 from ..attributes.folder import make_checkpoint
 from ..attributes.placeholders import name_hook
@@ -145,7 +148,7 @@ class HuggingFaceLoop:
 
     def run_step(self, step: int, rounds: list[list[ShardReport]]) -> None:
         adapter, trainer, control = self.adapter, self.trainer, self.trainer.control
-        modes = [(layer, layer.training) for layer in adapter.network.modules()]
+        modes = [(layer, layer.training) for layer in read_layout(adapter.network).layers.values()]
         adapter.network.train()
         early = EarlyChanges(adapter, adapter.list_early_hooks(step, len(rounds)))
         if step == 0 and self.arguments.eval_on_start and adapter.hooks.state.is_full:
@@ -169,8 +172,7 @@ class HuggingFaceLoop:
             if control.should_training_stop:
                 break
         self.end_step(step, shown)
-        for layer, mode in modes:  # training_step sets them anyway
-            layer.training = mode
+        set_modes(modes)  # training_step sets them anyway
 
     def merge_round(self, reports: list[ShardReport], total: int, rounds: int) -> None:
         trainer = self.trainer
@@ -192,7 +194,8 @@ class HuggingFaceLoop:
     def apply_gradient(self, step: int) -> tuple[float | None, float | None]:
         adapter, trainer, batches = self.adapter, self.trainer, self.adapter.batches
         is_logged = adapter.hooks.state.is_full
-        norm = private.clip_gradient(trainer, adapter.network, is_logged)
+        with leave_mode():
+            norm = private.clip_gradient(trainer, adapter.network, is_logged)
         self.raise_event("on_pre_optimizer_step")
         trainer.optimizer.step()
         self.raise_event("on_optimizer_step")
@@ -200,7 +203,8 @@ class HuggingFaceLoop:
         for config in adapter.parts.schedulers:
             if not config.get("reduce_on_plateau"):
                 config["scheduler"].step()
-        adapter.network.zero_grad()
+        with leave_mode():
+            adapter.network.zero_grad()
         done = batches.find_first(step) + batches.count_rounds(step)
         trainer.state.global_step = step + 1
         trainer.state.epoch = step // batches.steps_per_epoch + done / batches.count_epoch_rounds()

@@ -10,6 +10,7 @@ import torch
 
 from ...core.errors import Refused
 from ...core.functions import fetch_numbers
+from ...torch.tensors import read_layout
 from ..attributes.metrics import is_metric, read_batch_value, write_batch_value
 from ..hooks.records import LogCall, ShardReport
 
@@ -70,7 +71,7 @@ REPEATED = ("prog_bar", "logger", "on_step", "on_epoch", "batch_size", "add_data
 
 def list_calls(logged: Logged, network: torch.nn.Module) -> list[LogCall]:
     """Returns the calls of a shard, for repeat_calls. A metric has its name as a layer."""
-    layers = {id(layer): name for name, layer in network.named_modules()}
+    layers = {id(layer): name for name, layer in read_layout(network).layers.items()}
     calls = []
     for name, value, options in logged.calls:
         call: LogCall = {

@@ -14,6 +14,8 @@ from ...core.errors import Refused
 from ...core.patching import replace_attributes
 from ...core.seeds import keep_generators
 from ...torch.lazy_cuda import Deferral, watch_device
+from ...torch.moving import leave_mode
+from ...torch.tensors import read_layout
 from ...usercode.world import World
 from ..attributes.metrics import is_computed_empty, is_metric
 from ..attributes.placeholders import MissingBatch
@@ -160,9 +162,11 @@ class LightningLoop:
         adapter, self.step = self.adapter, step
         first, own = adapter.batches.find_first(step), dict.fromkeys(adapter.own_hooks)
         early = EarlyChanges(adapter, [n for n in own if n in EARLY + BETWEEN * (len(rounds) > 1)])
-        gradients = {p: p.grad for p in self.module.parameters() if p.grad is not None}
-        for p in gradients:  # an optimizer_zero_grad of the user's must clear them
-            p.grad = torch.ones_like(p) if "optimizer_zero_grad" in own else None
+        with leave_mode():
+            parameters = read_layout(self.module).parameters.values()
+            gradients = {p: p.grad for p in parameters if p.grad is not None}
+            for p in gradients:  # an optimizer_zero_grad of the user's must clear them
+                p.grad = torch.ones_like(p) if "optimizer_zero_grad" in own else None
         for number, reports in enumerate(rounds):
             is_last = number + 1 == len(rounds)
             self.is_accumulating = not is_last
@@ -201,7 +205,8 @@ class LightningLoop:
             called: list[bool] = []
 
             def finish_backward(scale: torch.Tensor) -> None:
-                self.install_gradients(gradients, float(scale))
+                with leave_mode():
+                    self.install_gradients(gradients, float(scale))
                 if is_last:
                     early.check()
                 else:
