@@ -346,11 +346,13 @@ func TestWorkOfAStep(t *testing.T) {
 		builtIn  bool
 		waits    int64
 		minEarly float64 // of the bytes that go down, during the backward pass
+		stays    bool    // the sum, on the GPU
 	}{
-		{"resnet50", false, 28, 0.75},
-		{"layers", true, 8, 0},
-		{"gpt", false, 16, 0.75},
-		{"tables", false, 14 + 26, 0}, // PyTorch's coalesce waits for each
+		{"resnet50", false, 28, 0.75, false},
+		{"layers", true, 8, 0, false},
+		{"gpt", false, 16, 0.75, false},
+		{"gpt", false, 10, 0, true},
+		{"tables", false, 13 + 26, 0, false}, // PyTorch's coalesce waits for each
 	} {
 		o := s.recipeOptions(readProgram(t, "counts"))
 		w := &o.What
@@ -359,8 +361,10 @@ func TestWorkOfAStep(t *testing.T) {
 		if c.builtIn {
 			o = withBuiltIn(o)
 		}
-		t.Run(fmt.Sprint(c.model, " built-in ", c.builtIn), func(t *testing.T) {
-			_, err := newTrainer(t, s.openOnGPU(t, o), 1).trainTo(t, 4)
+		t.Run(fmt.Sprint(c.model, " built-in ", c.builtIn, " stays ", c.stays), func(t *testing.T) {
+			tr := newTrainer(t, s.openOnGPU(t, o), 1)
+			tr.source.means.isOver.Store(c.minEarly > 0) // so the sum leaves the GPU, as in a gang
+			_, err := tr.trainTo(t, 4)
 			noError(t, err)
 			work := s.device.CountWork(t, fmt.Sprintf("run %d", i))
 			ours, early := work.Ringleader, work.Ringleader["early"]
@@ -376,6 +380,9 @@ func TestWorkOfAStep(t *testing.T) {
 			}
 			if share := float64(early) / float64(ours["down"]); share < c.minEarly {
 				t.Errorf("%.2f of the bytes leave during the backward pass, want %.2f", share, c.minEarly)
+			}
+			if share := float64(ours["down"]+ours["up"]) / float64(4*tr.Size()); c.stays && share > .01 {
+				t.Errorf("copies to and from the host have %.3f of the gradient's size, want at most 0.01", share)
 			}
 		})
 	}

@@ -36,8 +36,6 @@ const (
 	Presence = V014
 	// Sketches: the coordinator keeps the sketch of a ProgressMarked.
 	Sketches = V014
-	// GPUDefault is the first release whose workers know the corrections in job.GPUCorrections.
-	GPUDefault = Own
 )
 
 // logVersions has the newest version of the log that each release reads. A coordinator ignores the

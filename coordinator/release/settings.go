@@ -49,10 +49,6 @@ func RecordNeed(d *logpb.Demand, s *job.Spec) {
 		d.MinLevel = int32(V014)
 		d.MinLevelSetting = fmt.Sprintf("what.program.corrections: %s", later)
 	}
-	if s.What.Program.Corrections.Has(job.GPUDefault) && Level(d.MinLevel) < GPUDefault {
-		d.MinLevel = int32(GPUDefault)
-		d.MinLevelSetting = fmt.Sprintf("what.program.corrections: %s", job.GPUDefault)
-	}
 	if p := &s.What.Program; p.Directory != "" && !p.Script && Level(d.MinLevel) < V014 {
 		d.MinLevel = int32(V014)
 		d.MinLevelSetting = fmt.Sprintf("what.program.directory: %.100s", p.Directory)
