@@ -26,7 +26,8 @@ class Patched(NamedTuple):
 
 
 OF_TORCH = (
-    Patched("torch.nn.modules.module", "Module", "_buffers _parameters"),
+    Patched("torch.nn.modules.module", "Module", "_buffers _parameters _modules"),
+    Patched("torch.nn.modules.module", "Module", "_non_persistent_buffers_set"),
     Patched("torch.optim.lr_scheduler", "LRScheduler", "_last_lr _step_count _opt_called"),
     Patched("torch.optim.lr_scheduler", "SequentialLR", "_schedulers"),
     Patched("torch.optim.lr_scheduler", "CyclicLR", "_scale_fn_custom"),
