@@ -182,6 +182,19 @@ func TestFaultsOfOffloading(t *testing.T) {
 	}
 }
 
+// TestTheHostFetchesASumThatHasStayed lets the GPU of a worker that is alone decline a mean.
+func TestTheHostFetchesASumThatHasStayed(t *testing.T) {
+	s, plan := newStrictStudio(t, false), t.TempDir()
+	p := s.openOnGPU(t, onDevice(withAdamW(s.offloadedOptions(t, 9, fmt.Sprintf(`"plan":%q,`, plan)))))
+	judge := newHostTrainer(t, p)
+	stored, want := judge.storeAt(t, 0), judge.finish(t).Digest()
+	noError(t, os.WriteFile(plan+"/3-memory", nil, 0o600)) // this step has carries
+	tr := loadGang(t, p, 1, stored)[0]
+	if got := tr.finish(t).Digest(); got != want || !tr.source.means.isOver.Load() {
+		t.Errorf("digest %s after %d means on the GPU, want %s from the host", got, tr.source.means.results.Load(), want)
+	}
+}
+
 // TestFlippedSignOnAGPU flips a bit that the hashes which members compare cannot see.
 func TestFlippedSignOnAGPU(t *testing.T) {
 	s := newStrictStudio(t, false)

@@ -19,6 +19,7 @@ from sums import Memory, WorkerSum
 
 from ringleader_lane.core import gpu
 from ringleader_lane.core.corrections import Corrections
+from ringleader_lane.core.dynamo import hide_from_dynamo
 from ringleader_lane.core.errors import Refused
 from ringleader_lane.core.functions import split_loss
 from ringleader_lane.core.memory import KEYS, ROW
@@ -31,7 +32,7 @@ torch = pytest.importorskip("torch")
 
 from draws import ask  # noqa: E402
 
-from ringleader_lane.torch import devicehash, senders  # noqa: E402
+from ringleader_lane.torch import devicehash, devicesum, senders  # noqa: E402
 from ringleader_lane.torch.bulk import (  # noqa: E402
     CPU,
     copy_tensors,
@@ -108,6 +109,7 @@ class Layers:
         width: int = 4,
     ) -> None:
         monkeypatch.setattr(senders, "MIN_PIECE", 1)
+        monkeypatch.setattr(devicesum, "CHUNK", 4)
         sizes = {f"p{i}": 1000 + i for i in range(12)}  # no block ends with a tensor
         self.size, self.empty, self.used = sum(sizes.values()), empty, used
         parameters = {
@@ -570,6 +572,18 @@ def test_only_the_programs_code_meets_a_mode_in_an_update(mode_calls: list[Any])
         Own([p], 0.5).step()
         assert (p * stray).tolist() == [-3, -3]
     assert not torch.overrides.has_torch_function([p])
+
+
+def test_a_compiled_step_of_an_optimizer_keeps_the_mode() -> None:
+    p = torch.ones(2, device=GPU, requires_grad=True)
+    p.grad, optimizer = torch.ones_like(p), torch.optim.SGD([p], 0.5)
+    step = torch.compile(optimizer.step, backend="eager")
+    for want in 0.5, 0:
+        with move_in_update(GPU):
+            hide_from_dynamo()
+            step()
+            assert (p * torch.ones(2)).tolist() == [want, want]
+        assert not torch.overrides.has_torch_function([p])
 
 
 def test_large_batches_are_read_ahead_into_pinned_memory(monkeypatch: pytest.MonkeyPatch) -> None:

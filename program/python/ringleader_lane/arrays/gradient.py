@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import math
 import sys
+from collections.abc import Iterator
 from typing import Any
 
 import numpy
@@ -89,13 +90,12 @@ class ArrayGradient(Gradient):
             )
         self.peak = self.xp.maximum(self.peak, largest)
 
-    def read_left(self, blocks: slice) -> tuple[Any, Any]:
+    def read_left(self, blocks: slice) -> Iterator[tuple[Any, Any]]:
         numbers = numpy.flatnonzero(~numpy.asarray(self.fits))
-        if not len(numbers):
-            return (), ()
-        # JAX would compile a selection for each number of blocks.
-        padded = numpy.resize(numbers, 1 << (len(numbers) - 1).bit_length())
-        return numbers, numpy.asarray(self.vector.reshape(-1, BLOCK)[padded])[: len(numbers)]
+        if len(numbers):
+            # JAX would compile a selection for each number of blocks.
+            padded = numpy.resize(numbers, 1 << (len(numbers) - 1).bit_length())
+            yield numbers, numpy.asarray(self.vector.reshape(-1, BLOCK)[padded])[: len(numbers)]
 
     def send(self, runs: list[slice], to: Any) -> None:
         to[:] = numpy.asarray(self.sums).reshape(-1)

@@ -7,7 +7,7 @@ those of words.c.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, Protocol
 
 import numpy
@@ -42,8 +42,8 @@ class Kernel(Protocol):
     def add(self, blocks: slice, is_first: bool) -> None:
         """Adds those blocks of the gradient that are below the limit. is_first: it adds to 0."""
 
-    def read_left(self, blocks: slice) -> tuple[Any, Any]:
-        """Returns the numbers of the blocks that add has left, and BLOCK elements for each."""
+    def read_left(self, blocks: slice) -> Iterator[tuple[Any, Any]]:
+        """Yields numbers of the blocks that add has left, and BLOCK elements for each."""
 
     def send(self, runs: list[slice], to: Any) -> None:
         """Begins to copy words to their places in a vector of the worker's memory, if given."""
@@ -92,9 +92,10 @@ class DeviceSum:
             self.keep_left(blocks)
 
     def keep_left(self, blocks: slice) -> None:
-        numbers, elements = self.kernel.read_left(blocks)
-        if not len(numbers):
-            return
+        for numbers, elements in self.kernel.read_left(blocks):
+            self.keep_blocks(numbers, elements)
+
+    def keep_blocks(self, numbers: Any, elements: Any) -> None:
         largest, s = numpy.maximum(elements.max(1), -elements.min(1)), self.words.sum
         self.is_finite &= bool(numpy.isfinite(largest).all())
         limits = s.limit

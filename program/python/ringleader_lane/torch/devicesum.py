@@ -121,13 +121,14 @@ class TorchKernel:
                 torch.maximum(self.seen[at], seen, out=self.seen[at])
                 self.sums[at].add_(rounded.to(self.sums.dtype))
 
-    def read_left(self, blocks: slice) -> tuple[Any, Any]:
+    def read_left(self, blocks: slice) -> Iterator[tuple[Any, Any]]:
+        """A job's first step leaves nearly all blocks, so they come in chunks."""
         places = self.left[blocks].nonzero()[:, 0]
-        if not len(places):
-            return (), ()
-        elements = self.blocks[blocks].index_select(0, places)
-        places, elements = transfer_tensors([places, elements], CPU)
-        return places.numpy() + blocks.start, elements.numpy()
+        for part in places.split(CHUNK) if len(places) else ():
+            numbers, elements = transfer_tensors(
+                [part, self.blocks[blocks].index_select(0, part)], CPU
+            )
+            yield numbers.numpy() + blocks.start, elements.numpy()
 
     def send(self, runs: list[slice], to: Any) -> None:
         for blocks in () if self.fused else runs:  # a fused add has written the totals
