@@ -48,7 +48,7 @@ type UpdateVectorsRequest struct {
 type Offloaded struct {
 	Declined    string // why the GPU has not done the work, although it still functions
 	Hash        uint64
-	Attachments // of a mean: the totals by bucket, and the squared norms by block
+	Attachments // of a mean: the totals by bucket, and squared norms for exact.SumPairs
 }
 
 func (UploadRequest) Op() string        { return "upload" }

@@ -32,7 +32,7 @@ torch = pytest.importorskip("torch")
 
 from draws import ask  # noqa: E402
 
-from ringleader_lane.torch import devicehash, devicesum, senders  # noqa: E402
+from ringleader_lane.torch import devicehash, devicesum, mean, senders  # noqa: E402
 from ringleader_lane.torch.bulk import (  # noqa: E402
     CPU,
     copy_tensors,
@@ -85,6 +85,20 @@ def test_hashes_are_those_of_the_release(monkeypatch: pytest.MonkeyPatch) -> Non
     tensors += [tensors[6][1:], tensors[5].view(3, -1).T, tensors[3].half(), tensors[4] > 0]
     for some in tensors, tensors[:1], tensors[2:3], tensors[4:5]:
         assert hash_tensors(some, GPU) == [hash_as_released(flat_bytes(t)) for t in some]
+
+
+@pytest.mark.parametrize("count", [1, 3, 4, 5, 37, 64])
+def test_the_first_rounds_of_a_norm(monkeypatch: pytest.MonkeyPatch, count: int) -> None:
+    def sum_as_host(sums: list[float]) -> float:
+        while len(sums) > 1:
+            sums = [sum(sums[i : i + 2]) for i in range(0, len(sums), 2)]
+        return sums[0]
+
+    monkeypatch.setattr(mean, "FEW_SQUARES", 4)
+    squares = torch.randn(count, dtype=torch.float64).mul(9).exp()
+    few = mean.sum_pairs(squares.cuda()).tolist()
+    assert len(few) <= 4
+    assert sum_as_host(few) == sum_as_host(squares.tolist())
 
 
 def test_tensors_of_any_kind_travel_together() -> None:

@@ -20,6 +20,7 @@ from .fused import THREADS, WARP, Fused, Kernels
 
 ROW = 1 << 14  # floats in a row of hash_vectors
 NORM_BLOCK, NORM_LANES = 4096, 256  # see exact.SquaredNorm
+FEW_SQUARES = 2048  # take less time to send than another round of sum_pairs
 TILE_ROWS, TILE_COLUMNS = 32, 256  # the part of a table that one warp of sum_table takes
 
 
@@ -58,9 +59,21 @@ def take_mean(
         report = average_with_kernel(Fused.kernels, request, words, scales, padded)
     else:
         report = average_with_operators(request, words, scales, padded)
-    arrays = numpy.split(report.to(CPU).numpy(), [-count_norm_blocks(words)])
+    totals, squares = report.tensor_split([-count_norm_blocks(words)])
+    report = torch.cat([totals, sum_pairs(squares.view(torch.float64)).view(torch.int64)])
+    arrays = numpy.split(report.to(CPU).numpy(), [len(totals)])
     parts = [array.tobytes() for array in arrays]
     return {"attached": parts, "hash": hash_vectors([padded]) if request["with_hash"] else 0}
+
+
+def sum_pairs(squares: torch.Tensor) -> torch.Tensor:
+    """Does the first rounds of exact.SumPairs, so that a large model sends few numbers."""
+    rounds = (len(squares) // FEW_SQUARES).bit_length()
+    if missing := -len(squares) % (1 << rounds):
+        squares = torch.cat([squares, squares.new_zeros(missing)])
+    for _ in range(rounds):
+        squares = squares[::2] + squares[1::2]
+    return squares
 
 
 def count_norm_blocks(words: torch.Tensor) -> int:
