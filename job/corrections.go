@@ -34,8 +34,8 @@ const (
 	// through a mode that sees every operator. A few functions, such as torch.normal, follow only
 	// the former.
 	GPUDefault Corrections = "gpu_default"
-	// CPUTensors says that loss uses tensors of the CPU on a GPU. Its shards then begin with the mode
-	// that moves them. Without it, they get that mode only after they have failed.
+	// CPUTensors says that loss uses tensors of the CPU on a GPU. Its shards then begin with the
+	// mode that moves them. Without it, they get that mode only after they have failed.
 	CPUTensors Corrections = "cpu_tensors"
 
 	// GPUCorrections are those that only an opening on a GPU finds relevant.

@@ -2,8 +2,6 @@ package exact
 
 import (
 	"math"
-	"sync"
-	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/counter"
@@ -43,24 +41,13 @@ func HashWords(x []uint32, first uint64) uint64 {
 	return sum
 }
 
-// HashExponents is HashWords for ExponentWords(e). Threads share those of a large model.
+// HashExponents is HashWords for ExponentWords(e).
 func HashExponents(e []int8, first uint64) uint64 {
-	const chunk = 1 << 16
-	var sum atomic.Uint64
-	hashFrom := func(lo int) {
-		var part uint64
-		for i, v := range e[lo:min(lo+chunk, len(e))] {
-			part += WordHash(uint32(int32(v)), first+uint64(lo+i))
-		}
-		sum.Add(part)
+	var sum uint64
+	for i, v := range e {
+		sum += WordHash(uint32(int32(v)), first+uint64(i))
 	}
-	var threads sync.WaitGroup
-	for lo := chunk; lo < len(e); lo += chunk {
-		threads.Go(func() { hashFrom(lo) })
-	}
-	hashFrom(0)
-	threads.Wait()
-	return sum.Load()
+	return sum
 }
 
 // FinishDigest returns the digest of a state, from the sum of its words' hashes, its step and its

@@ -20,7 +20,7 @@ func TestNextExponents(t *testing.T) {
 }
 
 // TestAllPairsOfExponents compares the loops that take eight exponents at a time with their
-// definitions. The odd length leaves a rest, and takes two threads to hash.
+// definitions. The odd length leaves a rest.
 func TestAllPairsOfExponents(t *testing.T) {
 	const room, n = 6, 1<<16 + 5
 	now, seen, next, want := make([]int8, n), make([]int8, n), make([]int8, n), make([]int8, n)

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
@@ -76,8 +77,21 @@ func (e *Engine) readDigest(read func(stateMeta, memoryCheck) (ringleader.Digest
 // finishDigest makes the digest of a state from the hash of its model. Exponents and scalars are
 // hashed as the words after three vectors of the given size.
 func (m stateMeta) finishDigest(hash uint64, size int) ringleader.Digest {
-	rest := exact.HashExponents(m.exponents, uint64(3*size)) + exact.HashWords(m.scalars.Words(), uint64(3*size+len(m.exponents)))
+	rest := hashExponents(m.exponents, uint64(3*size)) + exact.HashWords(m.scalars.Words(), uint64(3*size+len(m.exponents)))
 	return exact.FinishDigest(hash+rest, m.step, m.job)
+}
+
+// hashExponents is exact.HashExponents. Threads share those of a large model, whose GPU waits.
+func hashExponents(e []int8, first uint64) uint64 {
+	const chunk = 1 << 16
+	var rest atomic.Uint64
+	var threads sync.WaitGroup
+	for lo := chunk; lo < len(e); lo += chunk {
+		threads.Go(func() { rest.Add(exact.HashExponents(e[lo:min(lo+chunk, len(e))], first+uint64(lo))) })
+	}
+	sum := exact.HashExponents(e[:min(chunk, len(e))], first)
+	threads.Wait()
+	return sum + rest.Load()
 }
 
 // digestOnHost returns the digest of a copy of a state. It advances the heartbeat, because a large
