@@ -200,6 +200,7 @@ def loss(model, batch, step):
 @pytest.fixture
 def mode_calls(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     """Gets each function that passes through one of our modes."""
+    hide_from_dynamo()  # it marks a module once, and must not miss the methods that are replaced here
     calls: list[Any] = []
     for mode in MoveStrays, torch.utils._device.DeviceContext:
 

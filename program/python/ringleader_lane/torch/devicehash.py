@@ -98,7 +98,7 @@ def weigh_with_kernels(
     sizes: Sequence[tuple[int, int]],
     plan: Plan,
 ) -> torch.Tensor:
-    """Returns 0, the terms of all tails and of all rows, and the plain sums of the rows.
+    """Returns any number, the terms of all tails and of all rows, and the rows' plain sums.
 
     The kernels get addresses, since a view of each tensor would take longer than they do.
     """
@@ -108,7 +108,7 @@ def weigh_with_kernels(
     tail_bases = addresses + rows * ROW_BYTES - (tails.cumsum() - tails)
     bases = upload_numbers(numpy.concatenate([row_bases, tail_bases]), "int64", plan.rows.device)
     count, length = len(plan.rows), len(plan.tails)
-    terms = plan.rows.new_zeros(1 + length + 2 * count)
+    terms = plan.rows.new_empty(1 + length + 2 * count)
     _, of_tails, of_rows, totals = terms.split([1, length, count, count])
     inputs = (bases, plan.owners, plan.columns, plan.kinds, plan.rows)
     kernels.launch("weigh_rows", count * WARP, of_rows, totals, *inputs, count)

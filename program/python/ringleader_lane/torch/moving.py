@@ -232,7 +232,7 @@ def move_in_update(device: torch.device) -> Iterator[None]:
 
 @contextmanager
 def leave_mode() -> Iterator[None]:
-    """Spares a part of an update the cost of MoveStrays. It must not mix devices."""
+    """Spares a block the cost of MoveStrays. It must not mix devices."""
     mode: Any = find_top_mode()
     if not issubclass(type(mode), MoveStrays):
         yield

@@ -15,6 +15,7 @@ from ..step.words import Range, Words
 from .bypass import Bypass
 from .devicesum import TorchKernel
 from .fused import Fused
+from .moving import leave_mode
 from .tensors import Tensors
 
 HOST_PIECES = 64  # at most; each costs a message
@@ -122,6 +123,7 @@ class DeviceSender(PieceSender):
         kernel, device_sum = self.gradient.kernel, self.gradient.device_sum
         assert kernel is not None
         assert device_sum is not None
-        with kernel.join_streams():
-            device_sum.send_early(ranges, self.tell)
-        self.gradient.continue_uploads()
+        with leave_mode():
+            with kernel.join_streams():
+                device_sum.send_early(ranges, self.tell)
+            self.gradient.continue_uploads()
