@@ -52,7 +52,7 @@ func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
 		t.Errorf("the program has %d launches, want at least %d", got, least)
 	}
 	// Lower these bounds when the step becomes cheaper.
-	for kind, most := range (strictdevice.Counts{"launches": 52, "waits": 19}) {
+	for kind, most := range (strictdevice.Counts{"launches": 51, "waits": 16}) {
 		if got := w.Ringleader[kind]; got == 0 || got > most {
 			t.Errorf("Ringleader adds %d %s to a step, want 1 to %d", got, kind, most)
 		}
