@@ -16,23 +16,23 @@ import numpy
 import torch
 from sums import WorkerSum
 
-from ringleader_lane.step.devicesum import DeviceSum
+from ringleader_lane.step.devicesum import DeviceSum, Format, Report
 from ringleader_lane.step.words import BLOCK, Words
 from ringleader_lane.torch import fused
 from ringleader_lane.torch.bulk import CPU
 from ringleader_lane.torch.devicesum import Pin, TorchKernel
-from ringleader_lane.torch.moving import compute_on
 
 FEW, MANY = 6, 48
 
 
 class DriverlessKernels(fused.Kernels):
-    """Prepares each launch of add_shard as usual, and then drops it."""
+    """Prepares each launch of add_shard32 as usual, and then drops it."""
 
     def __init__(self) -> None:
         self.ordinal = 0
         self.context = ctypes.c_void_p()
-        self.functions = {"add_shard": (ctypes.c_void_p(), [ctypes.c_int64] * 7 + [ctypes.c_float])}
+        parameters = [*[ctypes.c_int64] * 7, ctypes.c_float, ctypes.c_int64]
+        self.functions = {"add_shard32": (ctypes.c_void_p(), parameters)}
 
     def call_driver(self, *_: Any) -> None:
         pass
@@ -41,18 +41,18 @@ class DriverlessKernels(fused.Kernels):
 class AbsentKernel:
     """Lets the host do its bookkeeping for a large model, without its tensors."""
 
-    def begin(self, scales: Any, _: float) -> None:
-        self.peaks = numpy.zeros_like(scales)
-        self.totals = numpy.zeros(len(scales), numpy.int64)
+    def begin(self, form: Format) -> None:
+        totals = numpy.zeros(-(-len(form.exponents) // form.bucket), numpy.int64)
+        self.report = Report(totals, numpy.zeros_like(form.exponents), has_left=False)
 
-    def add(self, _: slice) -> None:
+    def add(self, *_: Any) -> None:
         pass
 
-    def send(self, runs: list[slice], _: Any) -> None:
-        self.runs = runs
+    def send(self, *_: Any) -> None:
+        pass
 
-    def receive(self) -> list[tuple[Any, Any]]:
-        return [(self.peaks[run], self.totals[run]) for run in self.runs]
+    def receive(self) -> Report:
+        return self.report
 
 
 class UntouchedSum(WorkerSum):
@@ -65,7 +65,7 @@ def time_part(kernel: Any, size: int, bucket: int) -> float:
     worker = UntouchedSum(size, 4, 0)
     words = Words()
     words.begin(worker.request, *worker.send())
-    words.sum.bucket = bucket
+    words.sum.bucket, words.totals = bucket, words.totals[: -(-size // bucket)]
 
     def time_step(parts: int) -> float:
         device_sum = DeviceSum(kernel, words, None)
@@ -85,9 +85,8 @@ def main() -> None:
     fused.get_stream_handle = lambda _: 0
     bucket = 8 * BLOCK
     gradient = torch.zeros(MANY * bucket)
-    kernel = TorchKernel(gradient, (Pin(CPU), Pin(CPU), Pin(CPU)))
-    with compute_on(CPU):  # gradient hooks run under these modes
-        print(f"a part's calls: {1e3 * time_part(kernel, len(gradient), bucket):.2f} ms")
+    kernel = TorchKernel(gradient, 4, (Pin(CPU), Pin(CPU), Pin(CPU)))
+    print(f"a part's calls: {1e3 * time_part(kernel, len(gradient), bucket):.2f} ms")
     seconds = time_part(AbsentKernel(), 10**9, 1 << 20)
     print(f"its bookkeeping, for 10^9 parameters: {1e3 * seconds:.2f} ms")
 
