@@ -34,6 +34,7 @@ type Usage struct {
 	Relative  []string // those that it has named from Directory
 	Written   []string // its outputs
 	Built     []string // those of Written that it has made anew
+	Artifacts []string // what libraries compile for themselves; Read, Built and Changed lack these
 	// ListedLater names the files in Built whose folder the loading listed after it made them.
 	ListedLater []string `json:"listed_later"`
 	// Changed has the files that have changed before their first read, and whether a child process
@@ -182,6 +183,10 @@ func beginCopy(l *Loading) *Copy {
 	c.Packages = maps.Collect(maps.All(c.Packages))
 	c.Listings = maps.Collect(maps.All(c.Listings))
 	c.Roles[c.Main] = roleMain
+	c.artifacts = nil
+	for _, name := range l.Artifacts {
+		c.artifacts = append(c.artifacts, c.nameFile(name))
+	}
 	return c
 }
 

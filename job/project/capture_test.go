@@ -124,6 +124,18 @@ func TestEditsInAMovedProject(t *testing.T) {
 	}
 }
 
+// Version 0.14 has compared the files of a compile cache, which a later loading does not report.
+func TestCompileCacheIsNoEdit(t *testing.T) {
+	l := describeLoading(t, "mkdir cache; echo 1 | tee cache/utils.so cache/kernel.json a.json", "cache/kernel.json", "a.json")
+	l.Compiled = []string{l.Directory + "/cache/utils.so"}
+	before, _ := Capture(l)
+	l.Compiled, l.Read, l.Artifacts = nil, nil, []string{l.Directory + "/cache/kernel.json"}
+	after, _ := Capture(l)
+	if edited := before.ListEdited(after); len(before.Compared) != 3 || !slices.Equal(edited, []string{"a.json"}) {
+		t.Errorf("of %q, the edits are %q", before.Compared, edited)
+	}
+}
+
 // A file may move unnoticed only as a part of a cache that the program has made.
 func TestRebuiltCacheIsNoEdit(t *testing.T) {
 	const rename = "mv old new"

@@ -87,6 +87,7 @@ type Copy struct {
 
 	files     map[string]file // by absolute path
 	untracked []string        // the stored files that git does not track, if they come from a clone
+	artifacts []string        // see Usage; only the process that has captured the copy knows them
 }
 
 // Files returns the user's files, with names that begin at Root.

@@ -146,15 +146,20 @@ func (c *Copy) findCounterpart(name string, other *Index, hash func(string) stri
 // ListEdited names the files that differ in a later copy. A file that only one of them has counts
 // if the program has read it there, unless a cache has taken the place of an unchanged file, or has
 // been built again elsewhere. A new or removed module shows in the code that imports it.
+// A copy from version 0.14 may have files of a library's compile cache, which do not count.
 func (c *Copy) ListEdited(later *Copy) []string {
 	isRebuilt := c.findRebuilt(later)
 	edited := slices.DeleteFunc(c.listRecorded(), func(name string) bool {
+		if slices.Contains(later.artifacts, name) {
+			return true
+		}
 		sum := c.findCounterpart(name, &later.Index, func(name string) string { return cmp.Or(later.hashRecorded(name), later.Built[name]) })
 		if sum == "" && (c.HasOutputs || c.Directory == "") {
 			sum = hashFile(name)
 		}
 		isRead := c.Roles[name] != roleExamined || later.Roles[name] == roleRead
-		return sum == c.hashRecorded(name) || sum == "" && (path.Ext(name) == ".py" || isRebuilt[name]) || !isRead
+		isModule := path.Ext(name) == ".py" || path.Ext(name) == ".so" && c.Roles[name] == ""
+		return sum == c.hashRecorded(name) || sum == "" && (isModule || isRebuilt[name]) || !isRead
 	})
 	if c.Directory == "" { // see CaptureTracked: c does not know which files the program reads
 		return c.shortenNames(edited)

@@ -56,6 +56,7 @@ class Usage(TypedDict):
     relative: list[str]
     written: list[str]
     built: list[str]
+    artifacts: list[str]
     listed_later: list[str]
     changed: dict[str, bool]
     reads_back: bool

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from ..core.errors import MODULE, Code
 from ..core.filemessages import Import
+from .compilers import artifacts
 from .ownership import is_installed, is_own
 from .stored import stored
 
@@ -30,7 +31,8 @@ def locate_package(name: str) -> list[str]:
     with contextlib.suppress(ImportError, ValueError):
         if spec := importlib.util.find_spec(name):
             places = list(spec.submodule_search_locations or [spec.origin or ""])
-            return [os.path.abspath(place) for place in places if os.path.exists(place)]
+            found = (os.path.abspath(place) for place in places if os.path.exists(place))
+            return [place for place in found if place not in artifacts]
     return []
 
 
@@ -66,6 +68,8 @@ def hash_places(places: list[str]) -> str:
 def describe_loose(name: str, path: str) -> dict[str, Import]:
     """Describes a module that is being loaded, if no import statement would find it."""
     if is_own(path) or is_installed(path) or path == Code.file or path.startswith(STANDARD):
+        return {}
+    if path in artifacts:
         return {}
     package = name.partition(".")[0]
     roots = (os.path.join(os.path.abspath(root), package) for root in sys.path)

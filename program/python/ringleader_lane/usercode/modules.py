@@ -18,8 +18,9 @@ from ..core.filemessages import Import
 from ..core.gate import pass_gate
 from .accesses import accesses
 from .comparing import compare_late_import
+from .compilers import record_artifact, watch_extensions
 from .imports import describe_loose, list_imports, parse_imports
-from .ownership import is_own, is_portable
+from .ownership import COMPILERS, is_installed, is_own, is_portable
 from .stored import stored
 
 
@@ -44,12 +45,15 @@ class Modules:
             elif is_portable(path):
                 pass_gate()
             self.check_module(path)
+            if not is_installed(path) and loader.name.startswith(COMPILERS):
+                record_artifact(path)
             self.loose.update(describe_loose(loader.name, path))
             if stored.serves(path):
                 return load_stored(loader.path, lambda: get_code(loader, name))
             return get_code(loader, name)
 
         SourceFileLoader.get_code = check_and_get_code  # type: ignore[assignment,method-assign]
+        watch_extensions()
 
     def name_file(self, path: str) -> str:
         return os.path.relpath(path, os.path.dirname(self.file))

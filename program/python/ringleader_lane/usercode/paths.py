@@ -12,6 +12,7 @@ from typing import Any
 
 from ..core.filemessages import DataFile
 from .accesses import accesses
+from .compilers import artifacts, record_artifact
 from .filehashes import add_hashes
 from .imports import STANDARD
 from .mappings import record_lock, spare_mapped
@@ -90,6 +91,7 @@ def record_access(event: str, path: str, flags: int) -> None:
         return
     with contextlib.suppress(OSError, ValueError), stored.patches.suspend_patches():
         if event == "open" and not path.startswith(STANDARD):
+            record_artifact(path)
             accesses.record_open(path, flags)
         elif event in LISTINGS and "<frozen importlib" not in find_caller(2).path:
             accesses.record_listing(path)
@@ -108,8 +110,8 @@ def advise_relative() -> str:
 
 def list_read() -> list[str]:
     """Returns the files that the program has opened for reading."""
-    read = (path for path, was_read in seen_paths.items() if was_read)
-    return [os.path.abspath(path) for path in read if os.path.isfile(path)]
+    read = (path for path, was_read in seen_paths.items() if was_read and os.path.isfile(path))
+    return [path for path in map(os.path.abspath, read) if path not in artifacts]
 
 
 def describe_data_files(main: str) -> list[DataFile]:

@@ -16,6 +16,7 @@ from types import ModuleType
 from ..core.patching import AfterImport, Patches, identify, rebind_functions, replace_attributes
 from .accesses import WRITING, accesses, make_absolute
 from .aliases import patch_aliases
+from .compilers import record_artifact
 from .diversion import IMITATIONS, PATCHES, Arguments, Entries, Function, Path, imitate
 from .ownership import is_called_by_user, is_installed
 from .stored import CODE_ROLES, stored
@@ -47,6 +48,7 @@ def for_status(path: Path, call: Arguments) -> Path:
     live = find_live(path, call)
     if live and stored.is_loading and not is_installed(live):
         with contextlib.suppress(OSError):  # the working directory has been removed
+            record_artifact(live)
             accesses.record_status(os.fsdecode(path), is_called_by_user)
     folder = os.path.dirname(live)
     if folder in stored.folders and not stored.is_in_project(folder) and not os.path.isdir(folder):

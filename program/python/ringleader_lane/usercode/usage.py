@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from ..core.filemessages import Import, Package, Usage
 from .accesses import accesses, read_content
+from .compilers import artifacts
 from .imports import OF_PYTHON, list_code, locate_package, parse_imports
 from .mappings import list_mapped
 from .modules import Modules
@@ -68,7 +69,12 @@ def describe_usage(modules: Modules, source: str, imports: dict[str, Import]) ->
     def name_recorded(paths: Iterable[str]) -> list[str]:
         return sorted(stored.recorded.get(path, path) for path in paths)
 
-    changed = {p: by_child for p, by_child in accesses.changed.items() if not stored.find_role(p)}
+    built = accesses.built - artifacts
+    changed = {
+        path: by_child
+        for path, by_child in accesses.changed.items()
+        if not stored.find_role(path) and path not in artifacts
+    }
     replaced = {
         path: base64.b64encode(content).decode()
         for path, content in (accesses.first_contents | texts).items()
@@ -79,13 +85,14 @@ def describe_usage(modules: Modules, source: str, imports: dict[str, Import]) ->
         "modules": select_new(code - compiled),
         "siblings": select_new(siblings - code),
         "compiled": select_new(compiled),
-        "read": select_new(accesses.read - code - compiled),
+        "read": select_new(accesses.read - code - compiled - artifacts),
         "relative": select_new(accesses.relative),
         "examined": select_new(accesses.examined_by_user - accesses.read - code - compiled),
         "written": name_recorded(accesses.written),
-        "built": name_recorded(accesses.built),
-        "listed_later": name_recorded(filter(accesses.was_listed, accesses.built)),
+        "built": name_recorded(built),
+        "listed_later": name_recorded(filter(accesses.was_listed, built)),
         "changed": {stored.recorded.get(p, p): by_child for p, by_child in changed.items()},
+        "artifacts": sorted(artifacts),
         "reads_back": accesses.reads_back(list_mapped()),
         "listed": sorted(accesses.listed),
         "replaced": replaced,
