@@ -67,7 +67,7 @@ func TestOffloadingChangesNoBit(t *testing.T) {
 	}{
 		{adamW, "exact32", []int{1, 2, 3}},
 		{adamW, "exact24", []int{3}},
-		{adamW, "exact64", []int{1}},
+		{adamW, "exact64", []int{1, 2, 3}},
 		{job.Optimizer{Name: job.OfProgram}, "exact32", []int{1, 2, 3}},
 		{job.Optimizer{Name: job.SGD, LR: 1e-3, Momentum: .9, Nesterov: true, WeightDecay: .1, Schedule: "linear", Groups: groups}, "exact32", []int{1}},
 		{job.Optimizer{Name: job.Lion, LR: 1e-4, Beta1: .9, Beta2: .99, WeightDecay: .1, Schedule: "constant", Clip: 1}, "exact32", []int{1}},
@@ -94,7 +94,7 @@ func TestOffloadingChangesNoBit(t *testing.T) {
 					t.Errorf("%d members: digest %s and norms %v, want %s and %v", members, got, norms, want, wantNorms)
 				}
 				means, updates := g[0].source.means.results.Load(), g[0].source.updates.results.Load()
-				if c.reduction != "exact64" && means < 8 || !o.What.HasOwnOptimizer() && updates != 8 {
+				if means < 8 || !o.What.HasOwnOptimizer() && updates != 8 {
 					t.Errorf("%d members: the GPU has computed %d means and %d updates of 8 steps", members, means, updates)
 				}
 			}
@@ -179,6 +179,19 @@ func TestFaultsOfOffloading(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestTheHostFetchesASumThatHasStayed lets the GPU of a worker that is alone decline a mean.
+func TestTheHostFetchesASumThatHasStayed(t *testing.T) {
+	s, plan := newStrictStudio(t, false), t.TempDir()
+	p := s.openOnGPU(t, onDevice(withAdamW(s.offloadedOptions(t, 9, fmt.Sprintf(`"plan":%q,`, plan)))))
+	judge := newHostTrainer(t, p)
+	stored, want := judge.storeAt(t, 0), judge.finish(t).Digest()
+	noError(t, os.WriteFile(plan+"/3-memory", nil, 0o600)) // this step has carries
+	tr := loadGang(t, p, 1, stored)[0]
+	if got := tr.finish(t).Digest(); got != want || !tr.source.means.isOver.Load() {
+		t.Errorf("digest %s after %d means on the GPU, want %s from the host", got, tr.source.means.results.Load(), want)
 	}
 }
 

@@ -41,6 +41,15 @@ func HashWords(x []uint32, first uint64) uint64 {
 	return sum
 }
 
+// HashExponents is HashWords for ExponentWords(e).
+func HashExponents(e []int8, first uint64) uint64 {
+	var sum uint64
+	for i, v := range e {
+		sum += WordHash(uint32(int32(v)), first+uint64(i))
+	}
+	return sum
+}
+
 // FinishDigest returns the digest of a state, from the sum of its words' hashes, its step and its
 // job's digest.
 func FinishDigest(sum uint64, step ringleader.Step, job ringleader.Digest) ringleader.Digest {

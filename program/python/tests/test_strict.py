@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import mmap
+import os
 import types
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
@@ -18,11 +19,13 @@ from ringleader_lane.core import gpu
 from ringleader_lane.core.errors import Refused
 from ringleader_lane.core.functions import split_loss
 from ringleader_lane.core.memory import KEYS, ROW
+from ringleader_lane.data.batches import LARGE, Batch, pack_batch
 from ringleader_lane.step.words import BLOCK, OneByOne, Range, Words
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.torch import devicehash, senders  # noqa: E402
+
+from ringleader_lane.torch import devicehash, devicesum, mean, senders  # noqa: E402
 from ringleader_lane.torch.bulk import (  # noqa: E402
     CPU,
     copy_tensors,
@@ -31,14 +34,16 @@ from ringleader_lane.torch.bulk import (  # noqa: E402
 )
 from ringleader_lane.torch.fused import Fused, Kernels, read_ptx  # noqa: E402
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
-from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
+from ringleader_lane.torch.moving import (  # noqa: E402
+    move_batch,
+)
+from ringleader_lane.torch.staging import Staging  # noqa: E402
 from ringleader_lane.torch.tensors import flat_bytes, hash_tensors  # noqa: E402
 from ringleader_lane.trainers.lightning.logs import Logged  # noqa: E402
 
 pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the strict device")
 
-GPU, F = torch.device("cuda"), torch.nn.functional
-checkpoint = pytest.importorskip("torch.utils.checkpoint").checkpoint
+GPU = torch.device("cuda")
 
 
 @pytest.fixture(params=["operators", "kernels"])
@@ -69,6 +74,20 @@ def test_hashes_are_those_of_the_release(monkeypatch: pytest.MonkeyPatch) -> Non
         assert hash_tensors(some, GPU) == [hash_as_released(flat_bytes(t)) for t in some]
 
 
+@pytest.mark.parametrize("count", [1, 3, 4, 5, 37, 64])
+def test_the_first_rounds_of_a_norm(monkeypatch: pytest.MonkeyPatch, count: int) -> None:
+    def sum_as_host(sums: list[float]) -> float:
+        while len(sums) > 1:
+            sums = [sum(sums[i : i + 2]) for i in range(0, len(sums), 2)]
+        return sums[0]
+
+    monkeypatch.setattr(mean, "FEW_SQUARES", 4)
+    squares = torch.randn(count, dtype=torch.float64).mul(9).exp()
+    few = mean.sum_pairs(squares.cuda()).tolist()
+    assert len(few) <= 4
+    assert sum_as_host(few) == sum_as_host(squares.tolist())
+
+
 def test_tensors_of_any_kind_travel_together() -> None:
     tensors = [torch.tensor(3), torch.ones(3).bool(), torch.randn(2, 3).T, torch.zeros(0, 2)]
     tensors += [torch.randn(3).bfloat16(), torch.randn(2, dtype=torch.complex128).conj()]
@@ -84,9 +103,14 @@ class Layers:
     """A lane whose backward pass gives some of 12 parameters a gradient, the last one first."""
 
     def __init__(
-        self, monkeypatch: pytest.MonkeyPatch, empty: bool = True, used: Sequence[int] = range(12)
+        self,
+        monkeypatch: pytest.MonkeyPatch,
+        empty: bool = True,
+        used: Sequence[int] = range(12),
+        width: int = 4,
     ) -> None:
         monkeypatch.setattr(senders, "MIN_PIECE", 1)
+        monkeypatch.setattr(devicesum, "CHUNK", 4)
         sizes = {f"p{i}": 1000 + i for i in range(12)}  # no block ends with a tensor
         self.size, self.empty, self.used = sum(sizes.values()), empty, used
         parameters = {
@@ -95,7 +119,7 @@ class Layers:
         self.gradient, self.words = TorchGradient(GPU, is_padded=False), Words()
         self.gradient.map_file(Memory(4 * self.size).send())
         self.gradient.arrange(parameters, sizes)
-        self.sum = WorkerSum(self.size, 4, numpy.zeros(-(-self.size // BLOCK)))
+        self.sum = WorkerSum(self.size, width, numpy.zeros(-(-self.size // BLOCK)))
         self.told: list[tuple[list[Range], Any, Any]] = []
         self.after_backward: Callable[[], Any] = lambda: None
         self.add(self.draw_shards(1))  # the process learns
@@ -113,12 +137,13 @@ class Layers:
             lambda: (loss.backward(), self.after_backward()), lambda _: None, [loss]
         )
 
-    def add(self, shards: Any) -> list[Any]:
-        self.words.begin({**self.sum.request, "empty": self.empty}, *self.sum.send())
+    def add(self, shards: Any, stays: bool = False) -> list[Any]:
+        request: Any = {**self.sum.request, "empty": self.empty, "stays": stays}
+        self.words.begin(request, *self.sum.send())
         found = []
         with self.gradient.add_to(self.words):
             for left, shard in zip(reversed(range(len(shards))), shards, strict=True):
-                self.gradient.tell_complete = None if left else self.tell
+                self.gradient.tell_complete = None if left or stays else self.tell
                 self.gradient.begin_shard(clear=False)
                 self.run_backward(shard)
                 self.gradient.hand_over()
@@ -144,12 +169,14 @@ ORDERS = {
 
 @pytest.mark.parametrize("empty", [True, False])
 @pytest.mark.parametrize("count", [1, 3])
-@pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.parametrize(
+    ("order", "width"), [*((o, 4) for o in ORDERS), ("shuffled, with gaps", 8)]
+)
 @pytest.mark.usefixtures("both_ways")
 def test_words_that_leave_early_are_complete(
-    monkeypatch: pytest.MonkeyPatch, count: int, empty: bool, order: str
+    monkeypatch: pytest.MonkeyPatch, count: int, empty: bool, order: str, width: int
 ) -> None:
-    lane = Layers(monkeypatch, empty, ORDERS[order])
+    lane = Layers(monkeypatch, empty, ORDERS[order], width)
     if not empty:
         lane.sum.words[:] = 0
     shards = lane.draw_shards(count)
@@ -165,6 +192,28 @@ def test_words_that_leave_early_are_complete(
         numpy.testing.assert_array_equal(totals[buckets], lane.sum.totals[buckets])
     assert told.max() == 1
     assert told.mean() > 0.5
+
+
+@pytest.mark.parametrize("width", [4, 8])
+@pytest.mark.usefixtures("both_ways")
+def test_a_sum_stays_until_it_is_fetched(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
+    lane = Layers(monkeypatch, width=width)
+    shards = lane.draw_shards(3)
+    lane.add(shards, stays=True)
+    assert (lane.sum.words == 77).mean() > 0.5  # the host has converted only outgrown blocks
+    lane.gradient.fetch_sum()
+    lane.sum.check(shards, lane.words.list_carries())
+    lane.add(shards)
+    with pytest.raises(RuntimeError, match="no longer has"):
+        lane.gradient.fetch_sum()
+
+
+@pytest.mark.usefixtures("both_ways")
+def test_the_limit_of_exact64(monkeypatch: pytest.MonkeyPatch) -> None:
+    lane = Layers(monkeypatch, width=8)
+    shards, limit = lane.draw_shards(2), numpy.float32(lane.sum.request["limit"])
+    shards[:, 3000] = numpy.nextafter(-limit, limit), -limit
+    assert [unfit["overflow"] for unfit in lane.add(shards)] == [-1, 3000]
 
 
 @pytest.mark.parametrize("element", [5, 3000, 7000, 12000])
@@ -246,90 +295,6 @@ def test_a_batch_keeps_its_class(kind: Any) -> None:
     assert moved.x[1] is loop
 
 
-def fill_rows(y: Any) -> Any:
-    rows = torch.zeros(2, 4)
-    rows[0], view = y, rows[1]
-    view += y
-    view.add_(y)
-    return rows
-
-
-def write_out(y: Any) -> Any:
-    out = torch.zeros(4)
-    torch.add(y, torch.ones(4), out=out)
-    return out
-
-
-def normalize(y: Any) -> Any:
-    layer = torch.nn.BatchNorm1d(2)
-    layer(y.view(2, 2))
-    return layer.running_mean
-
-
-# Each gets a tensor of the model's device.
-EVALUATIONS: dict[str, Callable[[Any], Any]] = {
-    "from NumPy": lambda y: y * torch.from_numpy(numpy.arange(4, dtype="float32")),
-    "to NumPy": lambda y: y.numpy() + numpy.asarray(y),
-    "a list": lambda y: torch.cat([torch.ones(2), y]),
-    "a keyword": lambda y: F.cross_entropy(y[None], torch.tensor([1]), weight=torch.ones(4)),
-    "a split": lambda y: y[torch.multinomial(torch.ones(4), 2)] + torch.randn(2),
-    "indices of the device": lambda y: torch.arange(4)[y.argsort(descending=True)],
-    "a generator of the host": lambda y: y.multinomial(2, generator=torch.Generator()),
-    "writes": fill_rows,
-    "out": write_out,
-    "running statistics": normalize,
-}
-
-
-@pytest.mark.parametrize("name", EVALUATIONS)
-def test_an_evaluation_of_a_cpu_works(name: str) -> None:
-    y = torch.tensor([1.0, 3, 2, 5])
-    torch.manual_seed(1)
-    want = EVALUATIONS[name](y)
-    torch.manual_seed(1)
-    with MoveStrays(GPU):
-        got = EVALUATIONS[name](y.cuda())
-    assert got.tolist() == want.tolist()
-
-
-SCALES, PRIOR = {"x": torch.arange(4.0)}, torch.distributions.Normal(torch.zeros(4), torch.ones(4))
-CRITERION = torch.nn.CrossEntropyLoss(weight=torch.arange(1.0, 5))
-
-
-def pack_rows(y: Any) -> Any:
-    lengths = (y[:2] > 2).long() + 1
-    rnn = torch.nn.utils.rnn
-    packed = rnn.pack_padded_sequence(y.view(2, 2, 1), lengths, enforce_sorted=False)
-    return rnn.pad_packed_sequence(packed)[0]
-
-
-LOSSES: dict[str, Callable[[Any], Any]] = {
-    "a global": lambda y: y * SCALES["x"],
-    "a distribution": PRIOR.log_prob,
-    "a criterion": lambda y: CRITERION(y[None], torch.tensor([1])),
-    "a table of the host": lambda y: y * SCALES["x"][y.argsort()],
-    "NumPy": lambda y: y * torch.from_numpy(y.detach().numpy() + 1),
-    "a generator of the host": lambda y: y * torch.rand(4, generator=torch.Generator()),
-    "lengths": pack_rows,
-    "a checkpoint": lambda y: checkpoint(lambda z: (z * SCALES["x"]).sin(), y, use_reentrant=False),
-}
-
-
-@pytest.mark.parametrize("name", LOSSES)
-def test_a_loss_of_a_cpu_works(name: str) -> None:
-    y = torch.tensor([1.0, 3, 2, 5], requires_grad=True)
-    moved = y.detach().cuda().requires_grad_()
-    LOSSES[name](y).sum().backward()
-    with compute_on(GPU):
-        torch.autograd.backward(LOSSES[name](moved).sum())
-    assert moved.grad.tolist() == y.grad.tolist()
-
-
-def test_a_write_to_an_array_of_the_device_is_refused() -> None:
-    with compute_on(GPU), pytest.raises(ValueError, match="read-only"):
-        torch.ones(2).numpy()[0] = 2
-
-
 def test_logged_values_of_both_devices() -> None:
     logged, value = Logged(), torch.ones(1, device=GPU)
     for name, x in ("a", value), ("b", 5), ("a", torch.tensor(2.0)), ("c", value * 7):
@@ -346,25 +311,6 @@ def test_named_sums_of_any_type() -> None:
         split_loss((0, {**named, "d": torch.ones(2).cuda()}), "loss")
 
 
-def test_the_compiler_gets_one_graph() -> None:
-    y = torch.ones(2, device=GPU)
-    with compute_on(GPU):
-        compiled = torch.compile(lambda x: x.sin() + torch.ones(2), backend="eager", fullgraph=True)
-        assert torch.equal(compiled(y), y.sin() + 1)
-
-
-def test_a_generator_of_the_device_fills_a_new_tensor() -> None:
-    """Version 0.5 made new tensors of evaluate on the GPU."""
-    want = torch.randn(3, device=GPU, generator=torch.Generator(GPU).manual_seed(1))
-    with MoveStrays(GPU):
-        assert torch.equal(torch.randn(3, generator=torch.Generator(GPU).manual_seed(1)), want)
-
-
-def test_other_errors_of_an_evaluation_stay() -> None:
-    with MoveStrays(GPU), pytest.raises(RuntimeError, match="size"):
-        torch.ones(3).cuda() + torch.ones(2)
-
-
 def test_a_shortage_of_memory_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     stats = {"num_ooms": 2}  # the strict device has no limit of memory
     monkeypatch.setattr(torch._C, "_cuda_memoryStats", lambda _: stats, raising=False)
@@ -376,16 +322,18 @@ def test_a_shortage_of_memory_is_refused(monkeypatch: pytest.MonkeyPatch) -> Non
     assert caught.value.local
 
 
-@pytest.mark.parametrize("kind", ["tanh", "relu"])
-def test_sizes_stay_on_the_host(kind: str) -> None:
-    rnn, x = torch.nn.RNN(2, 3, nonlinearity=kind), torch.randn(4, 2, 2)
-
-    def compute(lengths: Any) -> Any:
-        packed = torch.nn.utils.rnn.pack_padded_sequence(x, lengths)
-        padded = torch.nn.utils.rnn.pad_packed_sequence(rnn(packed, torch.zeros(1, 2, 3))[0])[0]
-        return padded.tensor_split(lengths[1:])[1]
-
-    want = compute(torch.tensor([4, 2]))
-    rnn.cuda()
-    with MoveStrays(GPU):
-        torch.testing.assert_close(compute(torch.tensor([4, 2]).cuda()).cpu(), want)
+def test_large_batches_are_read_ahead_into_pinned_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    reads, plain, staging = [], os.preadv, Staging()
+    monkeypatch.setattr(os, "preadv", lambda *given: (reads.append(1), plain(*given))[1])
+    values = [torch.randn(size) for size in (LARGE, LARGE, LARGE, 5)]
+    contents = [pack_batch(Batch(value, None)) for value in values]
+    files = [Memory(len(content)) for content in contents]
+    for file, content in zip(files, contents, strict=True):
+        file.bytes[:] = content
+    batches = []
+    for expected, taken, total in (0, 0, 1), (1, 2, 3), (3, 3, 3):
+        staging.expect_batch(files[expected].file.fileno())
+        batches.append(staging.take_batch(files[taken].send()).value)
+        assert len(reads) == total
+    assert all(map(torch.equal, batches, [values[0], *values[2:]]))
+    assert [t.is_pinned() for t in batches] == [True, True, False]
