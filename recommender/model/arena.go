@@ -16,6 +16,8 @@ type arena struct {
 	addr uintptr
 	size int // bytes
 	used int
+
+	joined []byte // see uploadAll
 }
 
 // alignment is that of every buffer, in bytes: a cache line.
@@ -60,7 +62,8 @@ func takeBuffer[T device.Number](a *arena, n int) device.Buf[T] {
 // transfers, first to reserve the buffers, and then to fill them.
 type transfer interface {
 	reserve(a *arena)
-	upload(lane device.Lane)
+	// inBytes returns the reserved buffer and its content.
+	inBytes() (to uintptr, from []byte)
 }
 
 type transferOf[T device.Number] struct {
@@ -70,8 +73,11 @@ type transferOf[T device.Number] struct {
 
 func copyTo[T device.Number](to *device.Buf[T], from []T) transfer { return transferOf[T]{to, from} }
 
-func (t transferOf[T]) reserve(a *arena)        { *t.to = takeBuffer[T](a, len(t.from)) }
-func (t transferOf[T]) upload(lane device.Lane) { device.Upload(lane, *t.to, t.from) }
+func (t transferOf[T]) reserve(a *arena) { *t.to = takeBuffer[T](a, len(t.from)) }
+
+func (t transferOf[T]) inBytes() (to uintptr, from []byte) {
+	return t.to.Addr, unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(t.from))), t.to.Slice(0, len(t.from)).Bytes())
+}
 
 func reserveAll(a *arena, list []transfer) {
 	for _, t := range list {
@@ -79,10 +85,34 @@ func reserveAll(a *arena, list []transfer) {
 	}
 }
 
-func uploadAll(lane device.Lane, list []transfer) {
-	for _, t := range list {
-		t.upload(lane)
+// mostJoined is the size up to which neighbouring buffers go to a GPU in one copy. Each copy costs the
+// host as much as moving that many bytes.
+const mostJoined = 32 << 10
+
+// uploadAll fills buffers that reserveAll has taken from this arena.
+func (a *arena) uploadAll(lane device.Lane, list []transfer) {
+	_, isHost := device.As[device.Hosted](a.dev)
+	var first uintptr // of a.joined on the device
+	upload := func(to uintptr, from []byte) {
+		if len(from) > 0 {
+			lane.Upload(to, unsafe.Pointer(&from[0]), len(from))
+		}
 	}
+	for _, t := range list {
+		to, from := t.inBytes()
+		isSmall := !isHost && len(from) <= mostJoined
+		if !isSmall || to != first+uintptr(len(a.joined)) {
+			upload(first, a.joined)
+			first, a.joined = to, a.joined[:0]
+		}
+		if isSmall {
+			a.joined = append(append(a.joined, from...), make([]byte, -len(from)&(alignment-1))...)
+		} else {
+			upload(to, from)
+		}
+	}
+	upload(first, a.joined)
+	a.joined = a.joined[:0]
 }
 
 // takeMatrix returns a matrix with padded rows, see rowStride.

@@ -50,7 +50,8 @@ func (r *Runner) EncodedGradient(
 	// without dunit, the loss computes no gradient for them
 	r.act.items = towerActivations{unit: b.Items}
 	res := training.Result{Count: len(b.Lengths), Tokens: b.Tokens.Rows}
-	return r.addGradient(ctx, params, grad, b.Step, b.Shard, final, res)
+	r.Reload(params)
+	return r.AwaitLoss(r.queuePass(ctx, params, grad, b.Step, b.Shard, final, res))
 }
 
 // readLengths reads users of whose tokens only the positions are known.

@@ -22,37 +22,22 @@ func (in *lossInput) transfers() []transfer {
 }
 
 // describeLoss returns the arguments of the loss operator.
-func (p *pass) describeLoss(logTau float64) device.AllAction {
-	in, a := &p.lossInput, &p.act
+func (p *pass) describeLoss() device.AllAction {
+	in, a, tau := &p.lossInput, &p.act, ieee.Exp(p.logTau)
 	return device.AllAction{
 		Users: a.users.unit, Items: a.items.unit,
 		Pool: in.candidates.pool, PoolBias: in.poolBias, Mask: in.mask, Seg: p.tokens.segments(),
 		Lo: in.targets.lo, Hi: in.targets.hi, Weight: in.weight, Positive: in.target, PosBias: in.bias,
-		HostPositive: in.candidates.target, InvTau: float32(1 / max(ieee.Exp(logTau), minTemperature)),
+		HostPositive: in.candidates.target, InvTau: float32(1 / max(tau, minTemperature)),
+		// Below its minimum, the loss does not depend on the temperature.
+		DLogTau: p.m.net.logTau.vec(p.grad), IsClamped: tau < minTemperature,
 	}
 }
 
-// readLogTemperature waits for the lane.
-func (p *pass) readLogTemperature() float64 {
+// Reload reads the temperature of these parameters for the calls of QueueGradient. It waits for the
+// lane.
+func (r *Runner) Reload(params device.F32) {
 	var x [1]float32
-	device.Download(p.on, x[:], p.m.net.logTau.vec(p.params))
-	return float64(x[0])
-}
-
-// readLoss returns the loss and the gradient of the log temperature. It waits for the lane.
-func (p *pass) readLoss() (loss, dLogTau float64) {
-	var sums [2]float64
-	device.Download(p.on, sums[:], p.lossSums())
-	return sums[0], sums[1]
-}
-
-// addTemperatureGradient adds the gradient of the log temperature. Below the temperature's minimum
-// the loss does not depend on it: a gradient that would lower it further is then ignored.
-func (p *pass) addTemperatureGradient(logTau, gradient float64) {
-	if ieee.Exp(logTau) < minTemperature && gradient > 0 {
-		return
-	}
-	device.Upload(p.on, p.act.scalar, []float32{float32(gradient)})
-	to := p.m.net.logTau.mat(p.grad)
-	p.on.Add(to, to, device.Matrix(p.act.scalar, 1, 1))
+	device.Download(r.lane, x[:], r.m.net.logTau.vec(params))
+	r.logTau = float64(x[0])
 }

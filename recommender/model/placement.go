@@ -97,7 +97,7 @@ func (r *Runner) receiveInput(b *dataset.Batch, lo, hi int) error {
 	computed := device.View(f.arena.dev, device.I8{Addr: f.arena.addr, N: n})
 	device.Upload(r.lane, device.I8{Addr: r.arena.addr, N: n}, computed)
 	if r.done.mapped < r.m.inputWidth() {
-		uploadAll(r.lane, r.tokens.features())
+		r.arena.uploadAll(r.lane, r.tokens.features())
 	}
 	return nil
 }

@@ -5,10 +5,8 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
-	"github.com/ringleader-dev/ringleader/internal/ieee"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -16,16 +14,16 @@ import (
 // RankerRunner computes with one lane of a device. One goroutine uses it at a time. It keeps its
 // memory from call to call.
 type RankerRunner struct {
-	*laneMemory    // its constants are the periods of ages
+	*laneMemory    // its constants are the periods of ages, and the loss
 	m              *Ranker
 	catalogue      *RankerCatalogue
 	vectors, space vectorTable
 	in             *rankerInput // of the newest pass
 	own            RankerInput
 	act            rankerActivations
-	logits         []float32 // R x labels, on the host
-	dlogits        []float32
-	partTokens     int // of TransAct's parts in Scores
+	logits         []float32   // R x labels, on the host
+	towerPart      networkPart // the blocks, and the normalisation behind them
+	partTokens     int         // of TransAct's parts in Scores
 
 	// front computes the stages before firstStage on the CPU, see Scorer.PlaceInput. It is nil if
 	// this runner computes all stages.
@@ -37,9 +35,26 @@ type RankerRunner struct {
 	curves     device.Curves // the projection of the ramps; nil if the lane has no such operator
 }
 
-// NewRunner reserves the memory of fixed size.
+// NewRunner reserves the memory of fixed size. On a GPU it sets the lane's precision to the job's. A
+// CPU computes a ranker in float32 in any job.
 func (m *Ranker) NewRunner(dev device.Device, lane device.Lane, c *RankerCatalogue) (*RankerRunner, error) {
-	memory, err := openLaneMemory(dev, lane, agePeriods())
+	narrow, err := findNarrow(m.precision, dev, lane)
+	if err != nil {
+		return nil, fmt.Errorf("open runner: %w", err)
+	}
+	r, err := m.newFloat32Runner(dev, lane, c)
+	if err != nil || narrow == nil {
+		return r, err
+	}
+	lane.SetPrecision(device.BFloat16)
+	if n := &m.net.tower; len(n.blocks) > 0 && narrow.Fits(m.what.Width, m.what.Heads) {
+		r.towerPart = partBetween(narrow, n.blocks[0].norm1.gamma, n.norm.beta)
+	}
+	return r, nil
+}
+
+func (m *Ranker) newFloat32Runner(dev device.Device, lane device.Lane, c *RankerCatalogue) (*RankerRunner, error) {
+	memory, err := openLaneMemory(dev, lane, append(agePeriods(), 0))
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +63,12 @@ func (m *Ranker) NewRunner(dev device.Device, lane device.Lane, c *RankerCatalog
 	r.act.tower.blocks = make([]blockActivations, len(m.net.tower.blocks))
 	return r, nil
 }
+
+func (r *RankerRunner) agePeriods() device.F64 { return r.constants.Slice(0, agePeriodCount) }
+func (r *RankerRunner) lossSum() device.F64    { return r.constants.Slice(agePeriodCount, r.constants.N) }
+
+// Reload is as for a Runner. A ranker's host reads no parameter.
+func (*RankerRunner) Reload(device.F32) {}
 
 // RankerInput is to a RankerRunner what an Input is to a Runner.
 type RankerInput struct{ rankerInput }
@@ -71,6 +92,7 @@ func (r *RankerRunner) Close() {
 
 // Prepare is as for a Runner.
 func (r *RankerRunner) Prepare(in *RankerInput, b *impressions.Batch) error {
+	in.readLabels(b, r.m.sizes.labels)
 	return r.readBatch(in, b, math.MaxInt)
 }
 
@@ -105,21 +127,21 @@ func (r *RankerRunner) Gradient(
 	if err := r.Prepare(&r.own, b); err != nil {
 		return training.Result{}, err
 	}
-	return r.PreparedGradient(ctx, params, grad, &r.own, final)
+	return r.AwaitLoss(r.QueueGradient(ctx, params, grad, &r.own, final))
 }
 
-// PreparedGradient is the device's part of Gradient.
-func (r *RankerRunner) PreparedGradient(
+// QueueGradient is as for a Runner.
+func (r *RankerRunner) QueueGradient(
 	ctx context.Context, params, grad device.F32, in *RankerInput, final training.Final,
-) (training.Result, error) {
+) (training.Queued, error) {
 	if err := r.m.checkBuffers(params, grad); err != nil {
-		return training.Result{}, err
+		return training.Queued{}, err
 	}
 	r.in = &in.rankerInput
 	b := in.batch
 	res := training.Result{Count: len(b.Item), Tokens: len(b.PastItem)}
 	if len(b.Item) == 0 {
-		return res, nil
+		return training.Queued{Result: res}, nil
 	}
 	p := &rankPass{r, layers{
 		on: r.lane, params: params, grad: grad, final: final,
@@ -127,22 +149,22 @@ func (r *RankerRunner) PreparedGradient(
 	}}
 	defer r.space.keepOnDevice()
 	defer r.vectors.keepOnDevice()
-	loss, err := p.computeGradient(ctx, b)
-	return p.finishGradient(res, loss, err)
+	err := p.queueGradient(ctx)
+	return training.Queued{Result: res, LossAt: r.lossSum()}, p.explainPass(err)
 }
 
-func (p *rankPass) computeGradient(ctx context.Context, b *impressions.Batch) (float64, error) {
-	if err := p.computeLogits(ctx, b); err != nil {
-		return 0, err
+func (p *rankPass) queueGradient(ctx context.Context) error {
+	if err := p.computeLogits(ctx); err != nil {
+		return err
 	}
-	p.dlogits = slices.Grow(p.dlogits[:0], len(p.logits))[:len(p.logits)]
-	loss := crossEntropy(p.dlogits, p.logits, b.Labels)
-	device.Upload(p.on, p.act.dlogits.Data, p.dlogits)
+	a := &p.act
+	device.Upload(p.on, a.labels, p.in.labels)
+	p.on.CrossEntropy(p.lossSum(), a.dlogits.Data, a.logits.Data, a.labels)
 	if err := p.backward(ctx); err != nil {
-		return 0, err
+		return err
 	}
 	p.finishSpan()
-	return loss, nil
+	return nil
 }
 
 // Scores returns the logits of all impressions of a batch, impressions x labels. They are valid
@@ -163,15 +185,19 @@ func (r *RankerRunner) Scores(ctx context.Context, params device.F32, b *impress
 	}
 	r.in = &reader.own.rankerInput
 	p := &rankPass{r, layers{on: r.lane, params: params, frozen: r.frozenMaps}}
-	err := p.computeLogits(ctx, b)
+	err := p.computeLogits(ctx)
+	if err == nil {
+		r.logits = resized(r.logits, len(b.Item)*r.m.sizes.labels)
+		device.Download(r.lane, r.logits, r.act.logits.Data)
+	}
 	if err := cmp.Or(r.lane.Sync(), err); err != nil {
 		return nil, fmt.Errorf("score impressions: %w", err)
 	}
 	return r.logits, nil
 }
 
-// computeLogits runs the forward pass and copies the logits to the host.
-func (p *rankPass) computeLogits(ctx context.Context, b *impressions.Batch) error {
+// computeLogits runs the forward pass.
+func (p *rankPass) computeLogits(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -184,44 +210,16 @@ func (p *rankPass) computeLogits(ctx context.Context, b *impressions.Batch) erro
 		return err
 	}
 	p.encodeInput(p.firstStage, stageRest)
-	if err := p.scoreImpressions(ctx); err != nil {
-		return err
-	}
-	n := len(b.Item) * p.m.sizes.labels
-	p.logits = slices.Grow(p.logits[:0], n)[:n]
-	device.Download(p.on, p.logits, p.act.logits.Data)
-	return nil
+	return p.scoreImpressions(ctx)
 }
 
 // uploadInput copies what the host has read to the device.
 func (r *RankerRunner) uploadInput() {
 	for stage := range stageRest + 1 {
-		uploadAll(r.lane, r.in.transfers(stage))
+		r.arena.uploadAll(r.lane, r.in.transfers(stage))
 	}
 	r.vectors.upload(r.lane, r.act.vectors, &r.in.vectorRows)
 	if r.m.sizes.user > 0 {
 		r.space.upload(r.lane, r.act.space, &r.in.spaceRows)
 	}
-}
-
-// crossEntropy returns the sum over all impressions and labels of the cross-entropy of logits, and
-// writes its gradient to d. Bit l of an impression's labels is its label l. An unknown label
-// adds nothing.
-func crossEntropy(d, logits []float32, labels []int32) (loss float64) {
-	heads := len(logits) / len(labels)
-	for i, z := range logits {
-		if impressions.IsUnknown(labels[i/heads], i%heads) {
-			d[i] = 0
-			continue
-		}
-		x, y := float64(z), float64(labels[i/heads]>>(i%heads)&1)
-		e := ieee.Exp(-math.Abs(x)) // in (0, 1]
-		loss += max(x, 0) - float64(x*y) + ieee.Log(1+e)
-		p := 1 / (1 + e)
-		if x < 0 {
-			p = e / (1 + e)
-		}
-		d[i] = float32(p - y)
-	}
-	return loss
 }

@@ -49,7 +49,7 @@ func (p *rankPass) encodeTokens() {
 	n, a, in, c := &p.m.net.tower, &p.act.tower, &p.in.dev, p.m.tokenColumns()
 	past := len(p.in.past)
 	if past > 0 { // a matrix without rows has no columns
-		p.on.EncodeTime(a.tokens.Columns(c.age, c.end), in.pastAge, p.constants, n.age.vec(p.params), logTimeScale)
+		p.on.EncodeTime(a.tokens.Columns(c.age, c.end), in.pastAge, p.agePeriods(), n.age.vec(p.params), logTimeScale)
 	}
 	switch p.m.what.Tower {
 	case recspec.TowerMean:
@@ -100,7 +100,7 @@ func (p *rankPass) runTowerBackward(ctx context.Context) error {
 	}
 
 	if !p.m.prunesLastBlock {
-		p.spreadRequests(a.dnorm, a.dsummary) // [T+Q, H]
+		p.spreadRequests(a.dnorm.f32, a.dsummary) // [T+Q, H]
 	}
 	if err := p.runTransformerBackward(ctx, p.attention()); err != nil {
 		return err
@@ -113,11 +113,11 @@ func (p *rankPass) runTowerBackward(ctx context.Context) error {
 	return nil
 }
 
-// transformer returns the blocks of the tower. A ranker computes in float32.
+// transformer returns the blocks of the tower.
 func (p *rankPass) transformer(see attention) *transformer {
 	n, a := &p.m.net.tower, &p.act.tower
 	return &transformer{
-		on: plainOperators{&p.layers}, blocks: n.blocks, act: a.blocks, last: normLayer{n.norm, &a.norm},
+		on: p.towerPart.operators(&p.layers), blocks: n.blocks, act: a.blocks, last: normLayer{n.norm, &a.norm},
 		see: see, blockScratch: &a.blockScratch,
 	}
 }
@@ -138,6 +138,7 @@ func (p *rankPass) isPruned(block int) bool {
 // runTransformer computes a.norm.y from the tokens x.
 func (p *rankPass) runTransformer(ctx context.Context, x device.Mat, see attention) error {
 	t, last := p.transformer(see), &p.act.tower.pruned
+	t.on.loadWeights()
 	t.on.layerNorm(x, t.normBefore(0))
 	for i := range t.blocks {
 		if err := ctx.Err(); err != nil {
@@ -152,6 +153,7 @@ func (p *rankPass) runTransformer(ctx context.Context, x device.Mat, see attenti
 		}
 		x = t.finishBlock(i, x, heads)
 	}
+	t.on.leave(t.last.y)
 	return nil
 }
 
@@ -162,7 +164,8 @@ func (p *rankPass) runTransformerBackward(ctx context.Context, see attention) er
 	var dy activation
 	if !p.m.prunesLastBlock {
 		device.Zero(p.on, a.djoined.Data)
-		dy = t.beginBackward(a.djoined, activation{f32: a.dnorm})
+		t.on.enter(a.dnorm)
+		dy = t.beginBackward(a.djoined, a.dnorm)
 	}
 	for i := len(t.blocks) - 1; i >= 0; i-- {
 		if err := ctx.Err(); err != nil {
@@ -186,10 +189,13 @@ func (p *rankPass) finishPrunedBackward(t transformer, block int) {
 	last := &a.pruned
 	t.blockScratch = &last.blockScratch
 	device.Zero(p.on, last.dx.Data)
-	dy := t.beginBackward(last.dx, activation{f32: a.dsummary})
+	t.on.enter(last.dnorm)
+	dy := t.beginBackward(last.dx, last.dnorm)
 	t.finishBlockBackward(block, last.dx, dy, last.heads)
 	p.spreadRequests(a.djoined, last.dx)
+	t.on.leave(last.dheads)
 	p.spreadRequests(a.dheads.f32, last.dheads.f32)
+	t.on.enter(a.dheads)
 }
 
 // spreadRequests writes a row of each request to the row of its token, and zeros to the others.
@@ -227,5 +233,5 @@ func (p *rankPass) encodePastBackward(dx device.Mat) {
 	p.on.MatMul(a.dtokens, 1, dx, false, n.tokens.weight.mat(p.params).Columns(c.action, c.end), false, 0)
 	p.on.ScatterAdd(n.action.mat(p.grad), a.dtokens.Columns(0, actionWidth), in.pastAction)
 	dage := a.dtokens.Columns(c.age-c.action, c.end-c.action)
-	p.on.EncodeTimeBackward(n.age.vec(p.grad), dage, in.pastAge, p.constants, n.age.vec(p.params))
+	p.on.EncodeTimeBackward(n.age.vec(p.grad), dage, in.pastAge, p.agePeriods(), n.age.vec(p.params))
 }

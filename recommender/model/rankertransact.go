@@ -163,10 +163,10 @@ func (p *rankPass) runTransActBackward(ctx context.Context, do device.Mat) error
 	h := p.m.what.Width
 	whole := f.parts[0]
 	p.linearBackward(a.dsummary, do.Columns(newestTokens*h, do.Cols), a.summary, n.read) // [R, H]
-	device.Zero(p.on, a.dnorm.Data)
-	p.on.MaxRowsBackward(a.dnorm, a.dsummary, a.best) // [J, H]
+	device.Zero(p.on, a.dnorm.f32.Data)
+	p.on.MaxRowsBackward(a.dnorm.f32, a.dsummary, a.best) // [J, H]
 	for k := range newestTokens {
-		p.on.ScatterAdd(a.dnorm, do.Columns(k*h, (k+1)*h), f.newestOf(whole, k))
+		p.on.ScatterAdd(a.dnorm.f32, do.Columns(k*h, (k+1)*h), f.newestOf(whole, k))
 	}
 	if err := p.runTransformerBackward(ctx, p.fusedAttention(whole)); err != nil {
 		return err

@@ -40,7 +40,9 @@ func TestResidentVectors(t *testing.T) {
 	compute := func(name string) {
 		t.Helper()
 		grad := s.upload(t, "grad", make([]float32, len(want)))
-		if _, err := s.run.PreparedGradient(t.Context(), s.upload(t, "params", s.params), grad, &in, nil); err != nil {
+		params := s.upload(t, "params", s.params)
+		s.run.Reload(params)
+		if _, err := s.run.AwaitLoss(s.run.QueueGradient(t.Context(), params, grad, &in, nil)); err != nil {
 			t.Fatal(err)
 		}
 		mustEqual(t, name, s.download(t, grad), want)

@@ -9,8 +9,8 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
-// Scorer scores impressions with the parameters of a ranker's checkpoint. One goroutine uses it at
-// a time.
+// Scorer scores impressions with the parameters of a ranker's checkpoint. It computes in float32,
+// whatever the training's precision was. One goroutine uses it at a time.
 type Scorer struct {
 	loaded
 	runner *RankerRunner
@@ -23,7 +23,7 @@ func (m *Ranker) NewScorer(dev device.Device, params []checkpoints.Tensor, c *Ra
 	if err != nil {
 		return nil, err
 	}
-	runner, err := m.NewRunner(dev, l.lane, c)
+	runner, err := m.newFloat32Runner(dev, l.lane, c)
 	if err != nil {
 		return nil, errors.Join(err, l.unload())
 	}

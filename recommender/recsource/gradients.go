@@ -14,7 +14,9 @@ type runner[B, I any] interface {
 	UseCache(c *model.VectorCache)
 	Prepare(in *I, b *B) error
 	Release(in *I)
-	PreparedGradient(ctx context.Context, params, grad device.F32, in *I, final training.Final) (training.Result, error)
+	Reload(params device.F32)
+	QueueGradient(ctx context.Context, params, grad device.F32, in *I, final training.Final) (training.Queued, error)
+	AwaitLoss(q training.Queued, err error) (training.Result, error)
 	Close()
 }
 
@@ -93,10 +95,21 @@ func (g *gradients[B, I]) Expect(step ringleader.Step, shards []ringleader.Shard
 // Gradient computes the gradient of the shard's batch.
 func (g *gradients[B, I]) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
-) (res training.Result, err error) {
+) (training.Result, error) {
+	g.Reload()
+	return g.runner.AwaitLoss(g.QueueGradient(ctx, step, s, final))
+}
+
+// Reload implements training.Reloader.
+func (g *gradients[B, I]) Reload() { g.runner.Reload(g.lane.Params) }
+
+// QueueGradient implements training.Queuer.
+func (g *gradients[B, I]) QueueGradient(
+	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
+) (res training.Queued, err error) {
 	g.supply.use(turn{step, s}, func(p *prepared[B, I]) {
 		if err = p.err; err == nil {
-			res, err = g.runner.PreparedGradient(ctx, g.lane.Params, g.lane.Grad, &p.input, final)
+			res, err = g.runner.QueueGradient(ctx, g.lane.Params, g.lane.Grad, &p.input, final)
 		}
 		res.Examples, res.Ledger = g.source.examples(&p.batch), p.ledger
 	})

@@ -258,6 +258,24 @@ func (c Check) AllAction(out F64, dUsers, dItems Mat, a *AllAction) {
 	CheckRoom(c, "out", out, 2)
 	c.Mat("dUsers", dUsers, a.Users.Rows, a.Users.Cols)
 	c.OptionalMat("dItems", dItems, a.Items.Rows, a.Items.Cols)
+	CheckVec(c, "DLogTau", a.DLogTau, min(a.DLogTau.N, 1))
+}
+
+// CrossEntropy checks the arguments of that operator.
+func (c Check) CrossEntropy(out F64, d, logits, labels F32) {
+	CheckRoom(c, "out", out, 1)
+	CheckVec(c, "logits", logits, logits.N)
+	CheckVec(c, "d", d, logits.N)
+	CheckVec(c, "labels", labels, logits.N)
+}
+
+// Conversion checks words that belong to the floats x.
+func (c Check) Conversion(w Words, x F32) {
+	c.WordVector(w.Addr, w.N, w.Bytes)
+	CheckVec(c, "x", x, w.N)
+	if w.Bytes != 8 {
+		CheckBlocks(c, x, x, w.Exponents, w.Fraction, 8*w.Bytes-1)
+	}
 }
 
 // checkBands checks that bands are within the positives and do not decrease within a segment.

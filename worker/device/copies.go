@@ -8,6 +8,9 @@ import "unsafe"
 type CopyQueuer interface {
 	QueueUpload(dst uintptr, src unsafe.Pointer, bytes int)
 	QueueDownload(dst unsafe.Pointer, src uintptr, bytes int)
+	// Mark returns a function that waits for the work that is queued so far, and not for later work.
+	// It counts as a use of the lane, which keeps an error.
+	Mark() (wait func())
 }
 
 // AsCopyQueuer returns the queued copies of a lane, or its copies that wait.
@@ -27,6 +30,8 @@ func (w waitingCopies) QueueUpload(dst uintptr, src unsafe.Pointer, bytes int) {
 func (w waitingCopies) QueueDownload(dst unsafe.Pointer, src uintptr, bytes int) {
 	w.l.Download(dst, src, bytes)
 }
+
+func (w waitingCopies) Mark() (wait func()) { return func() { _ = w.l.Sync() } }
 
 // QueueUpload is Upload through a CopyQueuer.
 func QueueUpload[T Number](l Lane, dst Buf[T], src []T) {

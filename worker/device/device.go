@@ -264,9 +264,16 @@ type AllAction struct {
 	// HostPositive is Positive on the host. If it is nil, a GPU waits for the lane to read
 	// Positive.
 	HostPositive []int32
+	// DLogTau is empty, or one element to which DenseAllAction adds its new out[1]. If IsClamped, the
+	// temperature is at its minimum, and a positive number, which would lower it, is not added.
+	DLogTau   F32
+	IsClamped bool
 }
 
-// Loss has the operator for the training loss.
+// UnknownLabel is the label of a logit that has no loss.
+const UnknownLabel = -1
+
+// Loss has the operators for the training losses.
 type Loss interface {
 	// DenseAllAction adds the weighted sum of pair losses to out[0], and the sum of -<u, dL/du>,
 	// which is dL/dlog tau without clamping, to out[1]. It overwrites dUsers (T x D) and dItems (I
@@ -274,6 +281,9 @@ type Loss interface {
 	// I). If the whole pool of a segment is masked, its loss and gradients are 0, because only the
 	// positive remains in the partition function.
 	DenseAllAction(out F64, dUsers, dItems Mat, a *AllAction)
+	// CrossEntropy writes the sum of the binary cross-entropies of logits to out[0], and their
+	// derivatives to d. A label is 0, 1 or UnknownLabel.
+	CrossEntropy(out F64, d, logits, labels F32)
 }
 
 // AdamW has the scalars of one update, which the host computes in float64 and rounds once.

@@ -64,7 +64,7 @@ func (l *lane) addShards(ctx context.Context, e *Engine, shards []ringleader.Sha
 		l.cleared = released
 		clear(s.counted[l.index][released:])
 		failed := shards[len(added)]
-		return record(failed, shardResult{}, adviseOnMemory(fmt.Errorf("%s: %w", e.nameShard(failed), err), e.model.ShardSettings))
+		return record(failed, shardResult{}, e.explainShard(failed, err))
 	}
 	for i, a := range added {
 		var err error

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/cuda"
 )
 
@@ -34,6 +35,14 @@ func TestGPUCopies(t *testing.T) {
 				t.Setenv("RINGLEADER_EMULATION", setting)
 				if got := trainGang(t, openGPUGang(t, reduction, 3), largeStep+2); got != want {
 					t.Errorf("state %s, on a CPU %s", got, want)
+				}
+				queuing := openQueuingGang(t, &queuing{}, reduction, 3, func(lanes int) device.Device {
+					dev, err := cuda.Open(0, cuda.Options{Lanes: lanes})
+					noError(t, err)
+					return dev
+				})
+				if got := trainGang(t, queuing, largeStep+2); got != want {
+					t.Errorf("state %s with queued shards, on a CPU %s", got, want)
 				}
 			})
 		}

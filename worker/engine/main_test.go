@@ -31,6 +31,7 @@ type testSource struct {
 	training.Source
 	after    func(span int) // called after each complete span; may be nil
 	outliers bool
+	queuing  *queuing // nil: its gradients are no training.Queuer
 }
 
 // Model implements training.Source. Spans come from the end of the vector to its start.
@@ -53,7 +54,11 @@ func (testSource) Init(params []float32) error {
 
 // OpenLane implements training.Source.
 func (s testSource) OpenLane(l training.Lane) (training.Gradients, error) {
-	return &testGradients{l, s.Model().Spans, s.after}, nil
+	g := &testGradients{l, s.Model().Spans, s.after}
+	if s.queuing != nil {
+		return s.queuing.open(g)
+	}
+	return g, nil
 }
 
 // testGradients are gradients that need no data: a function of step, shard and element. Magnitudes
@@ -131,12 +136,17 @@ const withOutliers = " with outliers"
 // openTestEngineOn opens an engine with a testSource.
 func openTestEngineOn(t *testing.T, dev device.Device, reduction string, bucketSize int, after func(span int)) *Engine {
 	t.Helper()
+	return openEngineOf(t, testSource{after: after}, dev, reduction, bucketSize)
+}
+
+func openEngineOf(t *testing.T, source testSource, dev device.Device, reduction string, bucketSize int) *Engine {
+	t.Helper()
 	spec, err := job.Default("tiny")
 	noError(t, err)
 	what := spec.What
-	reduction, outliers := strings.CutSuffix(reduction, withOutliers)
+	reduction, source.outliers = strings.CutSuffix(reduction, withOutliers)
 	what.Reduction, what.Shards, what.Optimizer.LR = reduction, testShards, 1e-3
-	e, err := openWithBuckets(Config{What: what, Source: testSource{after: after, outliers: outliers}, Device: dev}, bucketSize)
+	e, err := openWithBuckets(Config{What: what, Source: source, Device: dev}, bucketSize)
 	noError(t, err)
 	t.Cleanup(func() { e.Close(); noError(t, dev.Close()) })
 	noError(t, e.InitialiseState())

@@ -10,25 +10,36 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
-// findNonFinite looks for the first tensors with an element that the lane could not add. With
-// exponents, the first step of a job has such elements, so the search ends as early as it can.
-func (l *lane) findNonFinite(e *Engine, res *shardResult) {
-	if l.refused.nan > 0 {
-		res.nan = l.findTensor(e.model.Tensors, func(_ int, v float32) bool { return v != v })
+// refusals has the buckets with the first elements of a gradient that could not be added: the first
+// NaN, and the first one that is too large. The zero bucket stands for none.
+type refusals struct{ nan, large bucket }
+
+// addBucket takes the numbers of both kinds of elements in a bucket.
+func (r *refusals) addBucket(b bucket, nan, large int64) {
+	if nan > 0 && (r.nan.hi == 0 || b.lo < r.nan.lo) {
+		r.nan = b
 	}
-	if limit := e.sum.limits(); l.refused.large > 0 {
-		res.overflow = l.findTensor(e.model.Tensors, func(i int, v float32) bool {
-			return v != 0 && max(v, -v) >= limit(i)
-		})
+	if large > 0 && (r.large.hi == 0 || b.lo < r.large.lo) {
+		r.large = b
 	}
 }
 
-// findTensor returns the index of the first tensor whose gradient has an element i with a value
-// that is wanted, or -1. It copies the gradient to the host chunk by chunk.
-func (l *lane) findTensor(tensors []training.Tensor, wanted func(i int, v float32) bool) int {
-	buffer := make([]float32, min(l.grad.N, device.ChunkElements))
+// findNonFinite looks for the first tensors with an element that the lane could not add. With
+// exponents, the first step of a job has such elements, so the search ends as early as it can.
+func (l *lane) findNonFinite(e *Engine, res *shardResult) {
+	res.nan = l.findTensor(e.model.Tensors, l.refused.nan, func(_ int, v float32) bool { return v != v })
+	limit := e.sum.limits()
+	res.overflow = l.findTensor(e.model.Tensors, l.refused.large, func(i int, v float32) bool {
+		return v != 0 && max(v, -v) >= limit(i)
+	})
+}
+
+// findTensor returns the index of the first tensor whose gradient has an element i within b with a
+// value that is wanted, or -1. It copies the gradient to the host chunk by chunk.
+func (l *lane) findTensor(tensors []training.Tensor, b bucket, wanted func(i int, v float32) bool) int {
+	buffer := make([]float32, min(b.hi-b.lo, device.ChunkElements))
 	for index, t := range tensors {
-		for lo, end := t.Offset, t.Offset+t.Len(); lo < end; lo += len(buffer) {
+		for lo, end := max(t.Offset, b.lo), min(t.Offset+t.Len(), b.hi); lo < end; lo += len(buffer) {
 			chunk := buffer[:min(len(buffer), end-lo)]
 			device.Download(l.ops, chunk, l.grad.Slice(lo, lo+len(chunk)))
 			for i, v := range chunk {

@@ -17,7 +17,7 @@ func TestFindNonFinite(t *testing.T) {
 	e := openTestEngine(t, "exact64", 1, 0, nil)
 	e.model.Tensors, e.sum.codec = threeTensors, fixedPoint{e.sum.codec.(fixedPoint).words, 10}
 	l := e.lanes[0]
-	l.refused = refusals{nan: 1, large: 1}
+	l.refused = refusals{nan: bucket{hi: 7}, large: bucket{hi: 7}}
 	for _, c := range []struct {
 		grad          []float32
 		nan, overflow int

@@ -68,6 +68,24 @@ type Reloader interface {
 	Reload()
 }
 
+// Queuer is implemented by Gradients that need not wait for their lane, so that a GPU has the work of
+// the next shard when it finishes one.
+type Queuer interface {
+	// Reload precedes the gradients of a step.
+	Reloader
+	// QueueGradient is Gradient, except that the lane's operators may still run when it returns, and
+	// that only the lane's Sync reports their errors. It returns no *JobError.
+	QueueGradient(ctx context.Context, step ringleader.Step, s ringleader.Shard, final Final) (Queued, error)
+}
+
+// Queued is a Result without its Loss.
+type Queued struct {
+	Result
+	// LossAt is the element to which the queued operators write the loss. The next gradient may
+	// overwrite it. It is empty if the loss is 0.
+	LossAt device.F64
+}
+
 // Prefetcher is implemented by Gradients that can read shards while the device computes others.
 type Prefetcher interface {
 	// Expect names the open shards that all lanes of the device will compute in this step, in

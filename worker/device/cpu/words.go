@@ -15,7 +15,7 @@ var (
 // ToWords implements device.Fused for exact64 and exact32.
 func (l *lane) ToWords(w device.Words, x device.F32, first bool, seen device.I8, bad device.I64) (done int) {
 	o := l.beginOp("ToWords")
-	o.checkWords(w, x)
+	o.Conversion(w, x)
 	device.CheckRoom(o.Check, "bad", bad, 3)
 	if w.Bytes != 8 {
 		device.CheckVec(o.Check, "seen", seen, exact.Blocks(x.N))
@@ -38,7 +38,7 @@ func (l *lane) ToWords(w device.Words, x device.F32, first bool, seen device.I8,
 // FromWords implements device.Fused for exact64 and exact32.
 func (l *lane) FromWords(x device.F32, w device.Words, divisor float64) (total int64, squares float64, ok bool) {
 	o := l.beginOp("FromWords")
-	if o.checkWords(w, x); !o.OK() {
+	if o.Conversion(w, x); !o.OK() {
 		return 0, 0, false
 	}
 	switch values := device.View(l.dev, x); w.Bytes {
@@ -48,15 +48,6 @@ func (l *lane) FromWords(x device.F32, w device.Words, divisor float64) (total i
 		return fused.FromBlocks(values, viewWords[int32](l, w.Addr, w.N), device.View(l.dev, w.Exponents), w.Fraction, divisor)
 	}
 	return 0, 0, false
-}
-
-// checkWords checks words that belong to the floats x.
-func (o op) checkWords(w device.Words, x device.F32) {
-	o.WordVector(w.Addr, w.N, w.Bytes)
-	device.CheckVec(o.Check, "x", x, w.N)
-	if w.Bytes != 8 {
-		device.CheckBlocks(o.Check, x, x, w.Exponents, w.Fraction, 8*w.Bytes-1)
-	}
 }
 
 // AddWords implements device.WordAdder.

@@ -13,29 +13,24 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/device/cuda/internal/kernel"
 )
 
-// stagingBytes is the size of a lane's pinned buffer, through which copies of other memory pass. So
-// each copy runs on the lane's own stream, beside those of other lanes.
-const stagingBytes = 4 << 20
-
 var _ device.CopyQueuer = (*lane)(nil)
 
-// Upload waits only if the lane's buffer is full, or if src is large and pinned itself.
+// Upload waits only for earlier copies from the lane's buffer, or if src is pinned and larger than
+// that buffer.
 func (l *lane) Upload(dst uintptr, src unsafe.Pointer, bytes int) {
 	l.runTransfer("Upload", dst, uintptr(src), bytes, func() error {
-		if bytes > len(l.staging) && l.dev.pinned.has(src, bytes) {
+		if bytes > stagingBytes && l.dev.pinned.has(src, bytes) {
 			return cmp.Or(l.copyUp(dst, src, bytes), l.waitForStream())
 		}
 		for from := unsafe.Slice((*byte)(src), bytes); len(from) > 0; {
-			if l.staged == len(l.staging) {
-				if err := l.waitForStream(); err != nil {
-					return err
-				}
+			room, err := l.staging.takeRoom(l.useStream(), len(from))
+			if err == nil {
+				err = l.copyUp(dst, unsafe.Pointer(&room[0]), copy(room, from))
 			}
-			n := copy(l.staging[l.staged:], from)
-			if err := l.copyUp(dst, unsafe.Pointer(&l.staging[l.staged]), n); err != nil {
+			if err != nil {
 				return err
 			}
-			dst, from, l.staged = dst+uintptr(n), from[n:], l.staged+n
+			dst, from = dst+uintptr(len(room)), from[len(room):]
 		}
 		return nil
 	})
@@ -43,19 +38,23 @@ func (l *lane) Upload(dst uintptr, src unsafe.Pointer, bytes int) {
 
 // Download copies device memory to the host, and waits for the stream.
 func (l *lane) Download(dst unsafe.Pointer, src uintptr, bytes int) {
-	l.runTransfer("Download", uintptr(dst), src, bytes, func() error {
-		if l.dev.pinned.has(dst, bytes) {
-			return cmp.Or(l.copyDown(dst, src, bytes), l.waitForStream())
+	l.runTransfer("Download", uintptr(dst), src, bytes, func() error { return l.download(dst, src, bytes) })
+}
+
+// download is Download with the context current.
+func (l *lane) download(dst unsafe.Pointer, src uintptr, bytes int) error {
+	if l.dev.pinned.has(dst, bytes) {
+		return cmp.Or(l.copyDown(dst, src, bytes), l.waitForStream())
+	}
+	// Earlier uploads have read the buffer when the stream comes to this copy.
+	buffer := l.staging.memory
+	for to := range slices.Chunk(unsafe.Slice((*byte)(dst), bytes), stagingPartBytes) {
+		if err := cmp.Or(l.copyDown(unsafe.Pointer(&buffer[0]), src, len(to)), l.waitForStream()); err != nil {
+			return err
 		}
-		// Earlier uploads have read the buffer when the stream comes to this copy.
-		for to := range slices.Chunk(unsafe.Slice((*byte)(dst), bytes), len(l.staging)) {
-			if err := cmp.Or(l.copyDown(unsafe.Pointer(&l.staging[0]), src, len(to)), l.waitForStream()); err != nil {
-				return err
-			}
-			src += uintptr(copy(to, l.staging))
-		}
-		return nil
-	})
+		src += uintptr(copy(to, buffer))
+	}
+	return nil
 }
 
 // QueueUpload implements device.CopyQueuer.
@@ -74,6 +73,16 @@ func (l *lane) QueueDownload(dst unsafe.Pointer, src uintptr, bytes int) {
 		return
 	}
 	l.runTransfer("QueueDownload", uintptr(dst), src, bytes, func() error { return l.copyDown(dst, src, bytes) })
+}
+
+// Mark implements device.CopyQueuer.
+func (l *lane) Mark() (wait func()) {
+	var mark int
+	l.beginOp("Mark").queueWork(func() (err error) {
+		mark, err = l.progress.mark(l.useStream())
+		return err
+	})
+	return func() { l.beginOp("Mark").queueWork(func() error { return l.progress.waitForMark(mark) }) }
 }
 
 // Zero clears memory.

@@ -3,12 +3,21 @@
 package cuda
 
 import (
+	"math/bits"
+
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/cuda/internal/kernel"
 )
 
-// elementGrid returns the grid of kernels in which each thread computes one element of a matrix.
-func elementGrid(m device.Mat) grid { return grid{m.Rows, ceilDiv(m.Cols, 256)} }
+// elementGrid returns the grid of kernels/elements.cuh for a matrix.
+func elementGrid(m device.Mat) grid {
+	const threads, threadRows = 256, 4
+	columns := min(1<<bits.Len(uint(max(m.Cols, 1)-1)), threads) // of a block
+	return grid{ceilDiv(m.Rows, threads/columns*threadRows), ceilDiv(m.Cols, threads)}
+}
+
+// rowElementGrid returns the grid of kernels in which a block has 256 columns of one row.
+func rowElementGrid(m device.Mat) grid { return grid{m.Rows, ceilDiv(m.Cols, 256)} }
 
 // MatMul computes a matrix product.
 func (l *lane) MatMul(dst device.Mat, alpha float32, a device.Mat, transA bool, b device.Mat, transB bool, beta float32) {
@@ -26,10 +35,7 @@ func (l *lane) Linear(y, x, w device.Mat, bias device.F32) {
 	if bias.N != 0 {
 		device.CheckVec(o.Check, "bias", bias, w.Rows)
 	}
-	o.queueProduct(y, 1, x, false, w, true, 0)
-	if bias.N != 0 {
-		o.launch(elementGrid(y), kernel.AddBias(y, y.Cols, bias))
-	}
+	o.queueLinearMap(y, x, w, bias)
 }
 
 // LinearGELU also computes the slope, if it is wanted.
@@ -38,8 +44,8 @@ func (l *lane) LinearGELU(y, slope, x, w device.Mat, bias device.F32, drop devic
 	o.Linear(y, x, w, bias)
 	o.OptionalMat("slope", slope, y.Rows, y.Cols)
 	o.Dropout(drop)
-	o.queueProduct(y, 1, x, false, w, true, 0)
-	o.launch(elementGrid(y), kernel.Gelu(y, slope, y.Cols, bias, drop))
+	o.queueLinearMap(y, x, w, device.F32{})
+	o.launch(elementGrid(y), kernel.Gelu(y, slope, y.Rows, y.Cols, bias, drop))
 }
 
 // LinearAdd also normalises the sum, if that is wanted.
@@ -51,8 +57,8 @@ func (l *lane) LinearAdd(y, residual, x, w device.Mat, bias device.F32, drop dev
 	if !norm.Y.IsZero() {
 		o.Norm(y, norm)
 	}
-	o.queueProduct(y, 1, x, false, w, true, 0)
-	o.launch(elementGrid(y), kernel.AddResidual(y, residual, y.Cols, bias, drop))
+	o.queueLinearMap(y, x, w, device.F32{})
+	o.launch(elementGrid(y), kernel.AddResidual(y, residual, y.Rows, y.Cols, bias, drop))
 	if !norm.Y.IsZero() {
 		o.queueLayerNorm(y, norm)
 	}
@@ -62,6 +68,13 @@ func (l *lane) LinearAdd(y, residual, x, w device.Mat, bias device.F32, drop dev
 func (l *lane) LinearBackward(dx, dw device.Mat, dbias device.F32, dy, x, w, slope device.Mat) {
 	o := l.beginOp("LinearBackward")
 	o.Check.LinearBackward(dx, dw, dbias, dy, x, w, slope)
+	if o.isSmall(x, w) && !dw.IsZero() {
+		o.queueSmall(smallProduct{dst: dw, adds: true, a: dy, transA: true, b: x, sums: dbias})
+		if !dx.IsZero() {
+			o.queueSmall(smallProduct{dst: dx, a: dy, b: w, factor: slope})
+		}
+		return
+	}
 	var parts device.F64
 	var gradient kernel.Matrix // for both products
 	o.fitScratch(func(s *scratch) { parts, gradient = takeColumnParts(s, dy), o.takeOperand(s, kernel.Of(dy)) })
@@ -78,7 +91,7 @@ func (l *lane) LinearBackward(dx, dw device.Mat, dbias device.F32, dy, x, w, slo
 	}
 	o.multiply(product{dst: kernel.Of(dx), a: gradient, b: kernel.Of(w), alpha: 1})
 	if !slope.IsZero() {
-		o.launch(elementGrid(dx), kernel.ScaleBy(dx, slope, dx.Cols))
+		o.launch(elementGrid(dx), kernel.Multiply(dx, dx, slope, device.Mat{}, dx.Rows, dx.Cols))
 	}
 }
 
@@ -105,14 +118,14 @@ func (l *lane) Add(dst, a, b device.Mat) {
 	o.Mat("dst", dst, dst.Rows, dst.Cols)
 	o.Mat("a", a, dst.Rows, dst.Cols)
 	o.Mat("b", b, dst.Rows, dst.Cols)
-	o.launch(elementGrid(dst), kernel.Add(dst, a, b, dst.Cols))
+	o.launch(elementGrid(dst), kernel.Add(dst, a, b, dst.Rows, dst.Cols))
 }
 
 // Multiply computes dst = a*b + c, element by element.
 func (l *lane) Multiply(dst, a, b, c device.Mat) {
 	o := l.beginOp("Multiply")
 	o.Check.Multiply(dst, a, b, c)
-	o.launch(elementGrid(dst), kernel.Multiply(dst, a, b, c, dst.Cols))
+	o.launch(elementGrid(dst), kernel.Multiply(dst, a, b, c, dst.Rows, dst.Cols))
 }
 
 // Dropout applies a dropout mask.
@@ -121,7 +134,7 @@ func (l *lane) Dropout(y, x device.Mat, drop device.Dropout) {
 	o.Mat("y", y, y.Rows, y.Cols)
 	o.Mat("x", x, y.Rows, y.Cols)
 	o.Dropout(drop)
-	o.launch(elementGrid(y), kernel.Dropout(y, x, y.Cols, drop))
+	o.launch(elementGrid(y), kernel.Dropout(y, x, y.Rows, y.Cols, drop))
 }
 
 // rowGrid returns the grid of kernels in which each warp computes one row, with 4 warps per block.

@@ -91,7 +91,7 @@ func TestLost(t *testing.T) {
 			t.Errorf("after %d operators: %v", i+1, err)
 		}
 	}
-	if err := l.Sync(); err == nil || !strings.HasPrefix(err.Error(), "run Add on cuda:0: launch add of 2 x 1 blocks: this process has lost the device: ") {
+	if err := l.Sync(); err == nil || !strings.HasPrefix(err.Error(), "run Add on cuda:0: launch add of 1 x 1 blocks: this process has lost the device: ") {
 		t.Errorf("the lane's error is %v", err)
 	}
 	if _, err := d.Malloc(8); err == nil {
@@ -115,7 +115,7 @@ func TestRefused(t *testing.T) {
 	}
 	m := device.Matrix(x, 2, 4)
 	// more threads than a block of any GPU has
-	l.(*lane).beginOp("Add").launch(grid{1, 1}, kernel.Add(m, m, m, m.Cols).WithThreads(4096))
+	l.(*lane).beginOp("Add").launch(grid{1, 1}, kernel.Add(m, m, m, 1, m.Cols).WithThreads(4096))
 	if err := l.Sync(); err == nil || !strings.Contains(err.Error(), "the driver refuses the call: ") {
 		t.Errorf("the lane's error is %v", err)
 	}

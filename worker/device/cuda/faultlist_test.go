@@ -57,11 +57,14 @@ var orderFaults = []fault{
 	{"no barrier in a reduction", "NarrowNorm", "vector.cuh", "__syncthreads()", nothing},
 	{"reductions in one half", "NarrowNorm", "vector.cuh", "1 - half", "0"},
 	{"no barrier between parts", "NarrowBias", "narrow.cu", "__syncthreads()", nothing},
+	{"no barrier between the warps' sums", "BFloat16Published", "small.cu", "__syncthreads()", nothing},
+	{"no barrier before matches are listed", "ScatterAdd", "gather.cu", "«__syncthreads()»; // all counts are written", nothing},
+	{"no barrier before the list is read", "ScatterAdd", "gather.cu", "«__syncthreads()»; // the list is written", nothing},
 	{"no barrier before ballots are read", "ScatterAdd", "scatter.cu", "«__syncthreads()»; // all ballots are written", nothing},
 	{"no barrier before the next ballots", "ScatterAdd", "scatter.cu", "«__syncthreads()»; // all ballots are read", nothing},
 }
 
-var orderedFiles = []string{"flash.cu", "flash.cuh", "loss.cu", "narrow.cu", "residual.cu", "scatter.cu", "vector.cuh"}
+var orderedFiles = []string{"flash.cu", "flash.cuh", "gather.cu", "loss.cu", "narrow.cu", "residual.cu", "scatter.cu", "small.cu", "vector.cuh"}
 
 // maskFaults remove each mask and bound of those files that protects a result or memory, or move
 // it.
@@ -89,10 +92,10 @@ var maskFaults = []fault{
 	{"rows are stored behind the segment", "NarrowAttention", "flash.cuh", "s.warp + r < s.length", "true"},
 	{"columns are stored behind the head", "NarrowAttention", "flash.cuh", "&& «c < s.d»", "true"},
 
-	{"dropout keeps all", "NarrowGELU", "vector.cuh", ">= «threshold»", "0"},
+	{"dropout keeps all", "NarrowGELU", "vector.cuh", "is_kept(counter, threshold)", "true"},
 	{"dropout of the element before", "NarrowGELU", "vector.cuh", "static_cast<uint64_t>(«first»)", "first - 1"},
 	{"rounding behind the rows", "NarrowRound", "narrow.cu", "r >= rows", "false"},
-	{"rounding of unaligned groups", "NarrowRound", "narrow.cu", "reinterpret_cast<uintptr_t>(x) % sizeof(float4) == 0", "true"},
+	{"rounding of unaligned groups", "NarrowRound", "narrow.cu", "is_aligned(x)", "true"},
 	{"widening behind the end", "NarrowRound", "narrow.cu", "«at >= n») return; float v", "false"},
 	{"GELU behind the end", "NarrowGELU", "narrow.cu", "«at >= n») return; float x", "false"},
 	{"column sums behind the columns", "NarrowBias", "narrow.cu", "c >= cols", "false"},
@@ -115,6 +118,11 @@ var maskFaults = []fault{
 	{"a repeated positive is lost", "DenseAllAction", "loss.cu", "next[j]", "-1"},
 	{"a chunk keeps earlier gradients", "DenseAllActionChunks", "loss.cu", "dv[j * ldv + c] = 0", "0.0f"},
 
+	{"terms behind a small sum count", "BFloat16Published", "small.cu", "&& «k < inner»", "true"},
+	{"small results behind the columns", "BFloat16Published", "small.cu", "q >= cols", "false"},
+	{"each block adds to the bias", "BFloat16Published", "small.cu", "column == 0", "true"},
+	{"elements behind the rows", "Add", "elements.cuh", "if («first + i * step < rows») write", "true"},
+
 	{"indices behind the batch count", "ScatterAdd", "scatter.cu", "first + threadIdx.x < rows", "true"},
 	{"a block owns only its first row", "ScatterAdd", "scatter.cu", "static_cast<uint32_t>(row) % gridDim.x", "static_cast<uint32_t>(row)"},
 }
@@ -124,6 +132,6 @@ var startFaults = map[string]string{
 	"forward sees all keys":    "Narrow.Attention",
 	"sums keep an old maximum": "Narrow.Attention",
 	"keys see all queries":     "Narrow.AttentionBackward",
-	"dropout keeps all":        "Narrow.GELU",
+	"dropout keeps all":        "Narrow.LinearGELU",
 	"idle threads store parts": "Narrow.LayerNormBackward",
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // code identifies what the driver may have to load: a product, or something with a name. Only
-// cuBLASLt knows which products share a kernel, so each shape counts.
+// cuBLASLt knows which products share a kernel, so each class of shapes counts.
 type code struct {
 	name        string
 	shape       blaslt.Shape
@@ -26,7 +26,7 @@ func (c code) describe() string {
 	return fmt.Sprintf("a product of %d x %d x %d", c.shape.Rows, c.shape.Cols, c.shape.Inner)
 }
 
-// maxUsed bounds the record of used code, because the number of tokens differs between shards.
+// maxUsed bounds the record of used code, over all jobs.
 const maxUsed = 16 * maxPlans
 
 // firstUses records which code a GPU has used, and which first uses have not ended.

@@ -3,6 +3,7 @@
 package cuda
 
 import (
+	"errors"
 	"unsafe"
 
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -100,23 +101,40 @@ func (o op) queueLibraryProduct(p *product) bool {
 		Rows: p.dst.Rows, Cols: p.dst.Cols, Inner: p.inner(), StrideA: p.a.Stride, StrideB: p.b.Stride, StrideC: p.dst.Stride,
 		TransA: p.transA, TransB: p.transB, BFloat16: p.a.BFloat16, Rounded: p.dst.BFloat16, Bias: !p.bias.IsZero(),
 	}
-	use := o.l.dev.beginUse(code{shape: shape, accumulates: p.beta != 0})
+	class := shape.Class()
+	use := o.l.dev.beginUse(code{shape: class, accumulates: p.beta != 0})
 	defer o.l.dev.endUse(use)
-	plan := o.planFor(shape)
-	if plan == nil {
+	plan := o.planFor(class)
+	isDeclined := plan == nil
+	if plan != nil {
+		o.queueWork(func() error {
+			err := p.runPlan(plan, shape, o.l)
+			if isDeclined = errors.Is(err, blaslt.ErrUnfit); isDeclined {
+				return nil
+			}
+			return err
+		})
+	}
+	if isDeclined {
 		if o.OK() {
 			o.l.dev.declined.countProduct(shape)
 		}
 		return false
 	}
-	if !p.bias.IsZero() {
-		o.queueWork(func() error { return plan.SetBias(p.bias.Data.Addr) })
-	}
-	o.queueWork(func() error {
-		return plan.Run(unsafe.Pointer(o.l.useStream().C()), p.dst.Addr, p.alpha, p.a.Addr, p.b.Addr, p.beta, o.l.workspace)
-	})
 	o.reportLaunch(p.withCounts(kernel.Call{Name: "cuBLASLt"}))
 	return true
+}
+
+// runPlan needs a current context.
+func (p *product) runPlan(plan *blaslt.Plan, shape blaslt.Shape, l *lane) error {
+	err := plan.Resize(shape)
+	if err == nil && !p.bias.IsZero() {
+		err = plan.SetBias(p.bias.Data.Addr)
+	}
+	if err != nil {
+		return err
+	}
+	return plan.Run(unsafe.Pointer(l.useStream().C()), p.dst.Addr, p.alpha, p.a.Addr, p.b.Addr, p.beta, l.workspace)
 }
 
 func (o op) queueOwnProduct(p *product) {
@@ -141,5 +159,5 @@ func (p *product) withCounts(c kernel.Call) kernel.Call {
 
 // queueCopy copies a matrix with the kernel dropout, which changes nothing without a rate.
 func (o op) queueCopy(dst, src device.Mat) {
-	o.launch(elementGrid(dst), kernel.Dropout(dst, src, dst.Cols, device.Dropout{}))
+	o.launch(elementGrid(dst), kernel.Dropout(dst, src, dst.Rows, dst.Cols, device.Dropout{}))
 }

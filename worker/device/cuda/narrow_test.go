@@ -53,9 +53,10 @@ func TestNarrowMisuse(t *testing.T) {
 		"and stride 9":          func(n device.Narrow) { n.Widen(f(2, 9).Columns(0, 8), x) },
 		"bias is 1 x 16":        func(n device.Narrow) { n.Linear(x, x, h(8, 8), h(1, 16)) },
 		"dw is 8 x 7":           func(n device.Narrow) { n.LinearBackward(x, f(8, 7), x, x, h(8, 8)) },
-		"buffer of 15 elements": func(n device.Narrow) { n.GELU(x, short, device.Dropout{}) },
-		"drop.Rate is 1":        func(n device.Narrow) { n.GELU(x, x, device.Dropout{Rate: 1}) },
-		"dbias has 7 elements":  func(n device.Narrow) { n.BiasBackward(v(7), x, x) },
+		"buffer of 15 elements": func(n device.Narrow) { n.LinearGELU(x, short, x, h(8, 8), h(1, 8), device.Dropout{}) },
+		"drop.Rate is 1":        func(n device.Narrow) { n.LinearGELU(x, x, x, h(8, 8), h(1, 8), device.Dropout{Rate: 1}) },
+		"dbias has 7 elements":  func(n device.Narrow) { n.BiasBackward(v(7), x) },
+		"slope is 1 x 8":        func(n device.Narrow) { n.LinearGELUBackward(x, v(8), f(8, 8), x, x, h(8, 8), h(1, 8)) },
 		"x has 4104 columns":    func(n device.Narrow) { n.LayerNorm(f(2, 4104), norm(4104)) },
 		"branch is 1 x 8":       func(n device.Narrow) { n.AddNorm(f(2, 8), f(2, 8), h(1, 8), device.Dropout{}, norm(8)) },
 		"branch.DBias has 0": func(n device.Narrow) {

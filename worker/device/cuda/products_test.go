@@ -132,6 +132,25 @@ func TestPlans(t *testing.T) {
 	}
 }
 
+// TestFewPlans multiplies with 700 numbers of tokens, which need 16 plans for each doubling.
+func TestFewPlans(t *testing.T) {
+	c := openScratchLane(t, "")
+	if c.l.dev.library == nil {
+		t.Skip(c.l.dev.products)
+	}
+	const most = 1024
+	x, sum := device.Matrix(upload(c, slices.Repeat([]float32{1}, 2*most)), most, 2), c.zeros(2, 2)
+	for tokens := most; tokens > most-700; tokens-- {
+		c.l.MatMul(sum, 1, x.RowRange(0, tokens), true, x.RowRange(0, tokens), false, 0)
+		if got := download(c, sum.Data); got[3] != float32(tokens) {
+			t.Fatalf("the sum of %d ones is %v; error %v", tokens, got[3], c.l.Sync())
+		}
+	}
+	if n := len(c.l.plans); n > 2*16 {
+		t.Errorf("%d plans", n)
+	}
+}
+
 // TestLateProducts checks that products do not depend on synchronisation with the host.
 func TestLateProducts(t *testing.T) {
 	var now []float32

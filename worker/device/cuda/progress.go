@@ -3,89 +3,86 @@
 package cuda
 
 import (
-	"errors"
 	"sync/atomic"
+	"time"
 
 	"gorgonia.org/cu"
 )
 
-// maxPending is the number of operators that a lane may queue before it waits for the oldest one.
-// This is far enough ahead to keep the GPU busy. Freeing memory waits for all queued work, and the
-// driver blocks when about 1,000 launches are pending.
-const maxPending = 64
+const (
+	// An event costs the host as much as a launch, so it follows only every markedOperators-th
+	// operator, unless the host has taken markedTime for fewer.
+	markedOperators = 16
+	markedTime      = time.Millisecond
 
-// progress advances the heartbeat counter when the GPU has finished an operator, not when the
-// operator is queued. Otherwise the counter would stand still while the host waits for a long
-// shard, and other workers would take this worker for hung. An event in the stream marks the end of
-// each operator. All methods need a current context.
+	// maxPending is the number of events that a lane may queue before it waits for the oldest one.
+	// This is more than a shard of the published model. Freeing memory waits for all queued work, and
+	// the driver blocks when about 1,000 launches are pending.
+	maxPending = 24
+)
+
+// progress advances the heartbeat counter when the GPU has finished operators, not when they are
+// queued. Otherwise the counter would stand still while the host waits for a long shard, and other
+// workers would take this worker for hung. Events in the stream mark the ends of operators. All
+// methods but isDue need a current context.
 type progress struct {
 	heartbeat *atomic.Uint64 // may be nil
-	// events is a ring buffer. The pending events begin at index first.
-	events         [maxPending]cu.Event
-	first, pending int
+	// events is a ring buffer. The marks from number finished up to number marked are pending.
+	events           [maxPending]cu.Event
+	finished, marked int
+	unmarked         int // operators since the last mark
+	markedAt         time.Time
 }
 
-func (p *progress) open() error {
-	for i := range p.events {
-		e, err := cu.MakeEvent(cu.DisableTiming | cu.BlockingSyncEvent)
-		if err != nil {
-			return errors.Join(err, p.close())
+func (p *progress) open() error  { return makeEvents(p.events[:], cu.DisableTiming) }
+func (p *progress) close() error { return destroyEvents(p.events[:]) }
+
+// isDue counts an operator, and tells whether a mark should precede it.
+func (p *progress) isDue() bool {
+	p.unmarked++
+	return p.unmarked >= markedOperators || time.Since(p.markedAt) >= markedTime
+}
+
+// mark records the end of the work that is queued so far, and counts the marks that the GPU has
+// passed. It returns the number of the mark.
+func (p *progress) mark(stream cu.Stream) (int, error) {
+	for p.finished < p.marked && p.events[p.finished%maxPending].Query() == nil {
+		p.countMark()
+	}
+	if err := p.waitForMark(p.marked - maxPending); err != nil {
+		return 0, err
+	}
+	if err := p.events[p.marked%maxPending].Record(stream); err != nil {
+		return 0, err
+	}
+	p.marked, p.unmarked, p.markedAt = p.marked+1, 0, time.Now()
+	return p.marked - 1, nil
+}
+
+// waitForMark waits for a mark, and counts each one before it when the GPU has passed it.
+func (p *progress) waitForMark(number int) error {
+	for p.finished <= number {
+		if err := p.events[p.finished%maxPending].Synchronize(); err != nil {
+			return err
 		}
-		p.events[i] = e
+		p.countMark()
 	}
 	return nil
 }
 
-func (p *progress) close() (err error) {
-	for i := range p.events {
-		if p.events[i] != (cu.Event{}) {
-			err = errors.Join(err, cu.DestroyEvent(&p.events[i]))
-			p.events[i] = cu.Event{}
-		}
-	}
-	return err
-}
-
-// markOperator records the end of the work that is queued so far, and counts finished operators.
-func (p *progress) markOperator(stream cu.Stream) error {
-	for p.pending > 0 && p.events[p.first].Query() == nil {
-		p.countOperator()
-	}
-	if p.pending == maxPending {
-		if err := p.waitForOperator(); err != nil {
-			return err
-		}
-	}
-	if err := p.events[(p.first+p.pending)%maxPending].Record(stream); err != nil {
+// waitForStream waits for all queued work.
+func (p *progress) waitForStream(stream cu.Stream) error {
+	if err := p.waitForMark(p.marked - 1); err != nil {
 		return err
 	}
-	p.pending++
-	return nil
-}
-
-// waitForStream waits for all queued work, and counts each operator when it has finished.
-func (p *progress) waitForStream(stream cu.Stream) error {
-	for p.pending > 0 {
-		if err := p.waitForOperator(); err != nil {
-			return err
-		}
-	}
 	err := stream.Synchronize()
+	p.unmarked, p.markedAt = 0, time.Now()
 	p.advanceHeartbeat()
 	return err
 }
 
-// waitForOperator waits for the oldest pending operator.
-func (p *progress) waitForOperator() error {
-	if err := p.events[p.first].Synchronize(); err != nil {
-		return err
-	}
-	p.countOperator()
-	return nil
-}
-
-func (p *progress) countOperator() {
-	p.first, p.pending = (p.first+1)%maxPending, p.pending-1
+func (p *progress) countMark() {
+	p.finished++
 	p.advanceHeartbeat()
 }
 

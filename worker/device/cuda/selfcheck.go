@@ -63,6 +63,7 @@ func (d *gpu) compareKernels() error {
 	c.compareAttention(widestFlashHead, flashStep+7)
 	c.compareAttention(64, 20)
 	c.compareAttention(16, (flashStages+2)*flashStep-3)
+	c.compareSmall()
 	c.compareLoss()
 	return errors.Join(l.Sync(), l.Close())
 }
@@ -160,19 +161,35 @@ func (c *comparison) compareFeedForward() {
 	c.wantTwins("Narrow.Linear", y)
 
 	c.l.LinearGELU(y.f32, slope.f32, x.f32, w.f32, bias.f32.Data, checkDropout)
-	c.narrow.GELU(y.bf16, slope.bf16, checkDropout)
-	c.wantTwins("Narrow.GELU", y, slope)
+	c.narrow.LinearGELU(y.bf16, slope.bf16, x.bf16, w.bf16, bias.bf16, checkDropout)
+	c.wantTwins("Narrow.LinearGELU", y, slope)
 
 	dy, dx := c.input(rows, out, 1), c.result(rows, in)
 	dw, wantDW, dbias, wantDBias := c.zeros(out, in), c.zeros(out, in), c.zeros(1, out), c.zeros(1, out)
-	c.l.Multiply(dy.f32, dy.f32, slope.f32, device.Mat{})
 	c.l.LinearBackward(dx.f32, wantDW, wantDBias.Data, dy.f32, x.f32, w.f32, device.Mat{})
-	c.narrow.BiasBackward(dbias.Data, dy.bf16, slope.bf16)
-	c.wantTwins("Narrow.BiasBackward", dy)
+	c.narrow.BiasBackward(dbias.Data, dy.bf16)
 	c.wantFloats("Narrow.BiasBackward", dbias, wantDBias)
 	c.narrow.LinearBackward(dx.bf16, dw, dy.bf16, x.bf16, w.bf16)
 	c.wantTwins("Narrow.LinearBackward", dx)
 	c.wantFloats("Narrow.LinearBackward", dw, wantDW)
+
+	factors, sums, wantSums := c.input(rows, in, 1), c.zeros(1, in), c.zeros(1, in)
+	c.l.Multiply(dx.f32, dx.f32, factors.f32, device.Mat{})
+	c.l.ScatterAdd(wantSums, dx.f32, upload(c, make([]int32, rows)))
+	c.narrow.LinearGELUBackward(dx.bf16, sums.Data, dw, dy.bf16, x.bf16, w.bf16, factors.bf16)
+	c.wantTwins("Narrow.LinearGELUBackward", dx)
+	c.wantFloats("Narrow.LinearGELUBackward", sums, wantSums)
+}
+
+func (c *comparison) compareSmall() {
+	const rows, in, out = smallSide + 3, 150, 20
+	x, w, bias := c.input(rows, in, 1).f32, c.input(out, in, 1).f32, c.input(1, out, 1).f32.Data
+	y, want := c.zeros(rows, out), c.zeros(rows, out)
+	c.l.Linear(want, x, w, bias)
+	c.l.SetPrecision(device.BFloat16)
+	c.l.Linear(y, x, w, bias)
+	c.l.SetPrecision(device.Float32)
+	c.wantFloats("Linear", y, want)
 }
 
 func (c *comparison) compareNorm() {

@@ -231,3 +231,41 @@ func testDenseAllActionFrozen(e *env) {
 	wantSame(e, "out", readBuf(e, out), want)
 	wantSame(e, "dUsers", e.readMat(du), wantUsers)
 }
+
+// testDenseAllActionTemperature starts out[1] far from 0, to choose the sign of the gradient.
+func testDenseAllActionTemperature(e *env) {
+	a := e.newProblem(shape{segments: []int{5}, positives: []int{6}, dim: 4, pool: 7, items: 9}).upload(e, 0)
+	for _, c := range []struct {
+		first              float64
+		isClamped, isAdded bool
+	}{{1000, false, true}, {1000, true, false}, {-1000, true, true}} {
+		out := newBuf(e, []float64{0, c.first})
+		a.DLogTau, a.IsClamped = newBuf(e, []float32{0.5}), c.isClamped
+		e.lane.DenseAllAction(out, e.newMat(nanGrid(5, 4), 0), device.Mat{}, a)
+		want := float32(0.5)
+		if c.isAdded {
+			want += float32(readBuf(e, out)[1])
+		}
+		wantSame(e, fmt.Sprintf("%+v", c), readBuf(e, a.DLogTau), []float32{want})
+	}
+}
+
+func testCrossEntropy(e *env) {
+	for _, n := range []int{0, 9, 2100} {
+		logits, labels := e.normalFloats(n, 3), make([]float32, n)
+		copy(logits, []float32{-200, 200, 0, 30})
+		var loss float64
+		want := make([]float64, n)
+		for i, z := range toFloat64(logits) {
+			if labels[i] = []float32{0, 1, device.UnknownLabel}[e.rng.IntN(3)]; labels[i] != device.UnknownLabel {
+				y := float64(labels[i])
+				loss += y*math.Log1p(math.Exp(-z)) + (1-y)*math.Log1p(math.Exp(z))
+				want[i] = 1/(1+math.Exp(-z)) - y
+			}
+		}
+		out, d := newBuf(e, []float64{7}), newBuf(e, nanGrid(1, n).v)
+		e.lane.CrossEntropy(out, d, newBuf(e, logits), newBuf(e, labels))
+		e.wantNear(fmt.Sprint(n, " logits: loss"), []float32{float32(readBuf(e, out)[0])}, func() []float64 { return []float64{loss} })
+		e.wantNear(fmt.Sprint(n, " logits: derivatives"), readBuf(e, d), func() []float64 { return want })
+	}
+}

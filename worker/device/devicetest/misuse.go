@@ -111,6 +111,8 @@ var misuses = map[string]func(p *arguments){
 	"Attention segments":         func(p *arguments) { p.l.Attention(p.m, p.qkv, p.v4, p.short, 1) },
 	"Attention falling segments": func(p *arguments) { s := p.seg; s.Host = []int32{0, 5, 4}; p.l.Attention(p.m, p.qkv, p.v4, s, 1) },
 	"AttentionBackward":          func(p *arguments) { p.l.AttentionBackward(p.m, p.m, p.other, p.qkv, p.v4, p.seg, 1) },
+	"CrossEntropy labels":        func(p *arguments) { p.l.CrossEntropy(p.out, p.v5, p.v5, p.v5.Slice(0, 4)) },
+	"DenseAllAction temperature": func(p *arguments) { p.runInvalidLoss(func(a *device.AllAction) { a.DLogTau = p.v5 }) },
 	"DenseAllAction nil":         func(p *arguments) { p.l.DenseAllAction(p.out, p.m, p.w, nil) },
 	"DenseAllAction out":         func(p *arguments) { p.l.DenseAllAction(p.out.Slice(0, 1), p.other, p.w, p.allAction()) },
 	"DenseAllAction no pool": func(p *arguments) {

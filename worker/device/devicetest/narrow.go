@@ -15,6 +15,7 @@ func narrowScenarios() []scenario {
 		{"NarrowRound", testNarrowRound, false},
 		{"NarrowLinear", testNarrowLinear, false},
 		{"NarrowGELU", testNarrowGELU, false},
+		{"NarrowGELUBackward", testNarrowGELUBackward, false},
 		{"NarrowBias", testNarrowBias, false},
 		{"NarrowNorm", testNarrowNorm, false},
 		{"NarrowAttention", testNarrowAttention, false},
@@ -104,6 +105,16 @@ func testNarrowLinear(e *env) {
 	}
 }
 
+// diagonalGrid returns the identity matrix.
+func diagonalGrid(n int) grid {
+	g := grid{n, n, make([]float32, n*n)}
+	for i := range n {
+		g.v[i*n+i] = 1
+	}
+	return g
+}
+
+// testNarrowGELU multiplies by the identity, so that only GELU rounds.
 func testNarrowGELU(e *env) {
 	for _, d := range fusedDrops {
 		e.checkNarrowGELU(e.exactGrid(0, 8), d)
@@ -113,16 +124,44 @@ func testNarrowGELU(e *env) {
 	for _, v := range []float32{-1e30, -100, -3.5, -2, -1, -0.25, -1e-3, 0, 1e-3, 0.5, 1.5, 3, 9, 1e30} {
 		e.checkNarrowGELU(grid{1, 8, slices.Repeat([]float32{roundToBFloat16(v)}, 8)}, device.Dropout{})
 	}
+	x, w, bias, y := e.exactGrid(7, 16), e.exactGrid(24, 16), e.exactGrid(1, 24), e.newMat16(nanGrid(7, 24))
+	e.narrow().LinearGELU(y, device.Mat16{}, e.newMat16(x), e.newMat16(w), e.newMat16(bias), device.Dropout{})
+	e.wantWithin(2*roundingTolerance, "with weights", e.readMat16(y), func() []float64 { return mapEach(linearOf(x, w, bias.v), geluOf) })
 }
 
 func (e *env) checkNarrowGELU(x grid, d device.Dropout) {
 	name := fmt.Sprintf("%d x %d, drop %v: ", x.rows, x.cols, d)
-	y, alone, slope := e.newMat16(x), e.newMat16(x), e.newMat16(nanGrid(x.rows, x.cols))
-	e.narrow().GELU(y, slope, d)
-	e.narrow().GELU(alone, device.Mat16{}, d)
+	result := func() device.Mat16 { return e.newMat16(nanGrid(x.rows, x.cols)) }
+	y, alone, slope := result(), result(), result()
+	input, w, bias := e.newMat16(x), e.newMat16(diagonalGrid(x.cols)), e.newMat16(grid{1, x.cols, make([]float32, x.cols)})
+	e.narrow().LinearGELU(y, slope, input, w, bias, d)
+	e.narrow().LinearGELU(alone, device.Mat16{}, input, w, bias, d)
 	e.wantRounded(name+"y", y, func() []float64 { return afterDrop(mapEach(toFloat64(x.v), geluOf), d) })
 	e.wantRounded(name+"slope", slope, func() []float64 { return afterDrop(mapEach(toFloat64(x.v), geluSlopeOf), d) })
 	wantSame(e, name+"y without slope", e.readMat16(alone), e.readMat16(y))
+}
+
+// testNarrowGELUBackward has small integers in dy and w, so that their product needs no rounding.
+func testNarrowGELUBackward(e *env) {
+	integers := func(rows, cols int) grid {
+		return grid{rows, cols, drawFloats(rows*cols, func() float32 { return float32(e.rng.IntN(5) - 2) })}
+	}
+	for _, s := range [][3]int{{0, 8, 8}, {70, 40, 16}, {3, 1032, 8}} {
+		rows, in, out := s[0], s[1], s[2]
+		dy, w, x, slope := integers(rows, out), integers(out, in), e.exactGrid(rows, in), e.exactGrid(rows, in)
+		first, dw := e.normalFloats(in, 1), e.normalGrid(out, in)
+		dx, dbias, dwm := e.newMat16(nanGrid(rows, in)), newBuf(e, first), e.newMat(dw, 0)
+		e.narrow().LinearGELUBackward(dx, dbias, dwm, e.newMat16(dy), e.newMat16(x), e.newMat16(w), e.newMat16(slope))
+		product := productOf(toFloat64(dy.v), false, toFloat64(w.v), false, rows, in, out)
+		for i, v := range slope.v {
+			product[i] *= float64(v)
+		}
+		e.wantRounded(fmt.Sprint(s, " dx"), dx, func() []float64 { return product })
+		e.wantNear(fmt.Sprint(s, " dbias"), readBuf(e, dbias), func() []float64 { return plusColumnSums(first, product) })
+		e.wantNear(fmt.Sprint(s, " dw"), e.readMat(dwm), func() []float64 {
+			return addVectors(toFloat64(dw.v), productOf(toFloat64(dy.v), true, toFloat64(x.v), false, out, in, rows))
+		})
+	}
 }
 
 // plusColumnSums returns first + the sums of the columns of x.
@@ -136,20 +175,14 @@ func plusColumnSums(first []float32, x []float64) []float64 {
 
 // testNarrowBias has more columns than a block, and enough parts for their unrolled loop.
 func testNarrowBias(e *env) {
-	for _, s := range [][2]int{{0, 8}, {70, 40}, {3, 1032}, {73*64 + 1, 8}} {
-		dy, slope, first := e.exactGrid(s[0], s[1]), e.exactGrid(s[0], s[1]), e.normalFloats(s[1], 1)
+	for _, s := range [][2]int{{0, 8}, {70, 40}, {3, 1032}, {289*64 + 1, 8}} {
+		dy, first := e.exactGrid(s[0], s[1]), e.normalFloats(s[1], 1)
 		// An addition behind the end would leave the guards NaN, so the sums are neighbours.
-		both := newBuf(e, slices.Concat(first, first))
-		m, plain, scaled := e.newMat16(dy), both.Slice(0, s[1]), both.Slice(s[1], both.N)
-		e.narrow().BiasBackward(plain, m, device.Mat16{})
-		e.narrow().BiasBackward(scaled, m, e.newMat16(slope))
-		product := toFloat64(dy.v)
-		for i, v := range slope.v {
-			product[i] *= float64(v)
+		both, m := newBuf(e, slices.Concat(first, first)), e.newMat16(dy)
+		for _, dbias := range []device.F32{both.Slice(0, s[1]), both.Slice(s[1], both.N)} {
+			e.narrow().BiasBackward(dbias, m)
+			e.wantNear(fmt.Sprint(s, " dbias"), readBuf(e, dbias), func() []float64 { return plusColumnSums(first, toFloat64(dy.v)) })
 		}
-		e.wantNear(fmt.Sprint(s, " dbias"), readBuf(e, plain), func() []float64 { return plusColumnSums(first, toFloat64(dy.v)) })
-		e.wantNear(fmt.Sprint(s, " dbias with slope"), readBuf(e, scaled), func() []float64 { return plusColumnSums(first, product) })
-		e.wantRounded(fmt.Sprint(s, " dy"), m, func() []float64 { return product })
 	}
 }
 
@@ -216,8 +249,9 @@ func testNarrowNaN(e *env) {
 	check("Round", y)
 	n.Attention(heads, y, vector(rows), e.newSegments(rows), 1)
 	check("Attention", heads)
-	n.GELU(y, slope, device.Dropout{})
-	check("GELU", y)
+	hidden := e.newMat16(e.exactGrid(rows, cols))
+	n.LinearGELU(hidden, slope, y, e.newMat16(e.exactGrid(cols, cols)), e.newMat16(e.exactGrid(1, cols)), device.Dropout{})
+	check("GELU", hidden)
 	check("slope of GELU", slope)
 	n.LayerNorm(e.aligned().newMat(x, 0), device.Norm16{Y: y, Gamma: vector(cols), Beta: vector(cols), Mean: vector(rows), RStd: vector(rows)})
 	check("LayerNorm", y)

@@ -41,12 +41,18 @@ func (n narrow) LinearBackward(dx device.Mat16, dw device.Mat, dy, x, w device.M
 	n.l.timeOperator("Narrow.LinearBackward", func() { n.to.LinearBackward(dx, dw, dy, x, w) })
 }
 
-func (n narrow) GELU(y, slope device.Mat16, drop device.Dropout) {
-	n.l.timeOperator("Narrow.GELU", func() { n.to.GELU(y, slope, drop) })
+func (n narrow) LinearGELU(y, slope, x, w, bias device.Mat16, drop device.Dropout) {
+	n.l.recordProducts(func() []Product { return linearProducts(shapeOf(x), shapeOf(w)) })
+	n.l.timeOperator("Narrow.LinearGELU", func() { n.to.LinearGELU(y, slope, x, w, bias, drop) })
 }
 
-func (n narrow) BiasBackward(dbias device.F32, dy, slope device.Mat16) {
-	n.l.timeOperator("Narrow.BiasBackward", func() { n.to.BiasBackward(dbias, dy, slope) })
+func (n narrow) LinearGELUBackward(dx device.Mat16, dbias device.F32, dw device.Mat, dy, x, w, slope device.Mat16) {
+	n.l.recordProducts(func() []Product { return linearBackwardProducts(shapeOf(dx), dw, shapeOf(dy), shapeOf(x)) })
+	n.l.timeOperator("Narrow.LinearGELUBackward", func() { n.to.LinearGELUBackward(dx, dbias, dw, dy, x, w, slope) })
+}
+
+func (n narrow) BiasBackward(dbias device.F32, dy device.Mat16) {
+	n.l.timeOperator("Narrow.BiasBackward", func() { n.to.BiasBackward(dbias, dy) })
 }
 
 func (n narrow) LayerNorm(x device.Mat, norm device.Norm16) {

@@ -29,6 +29,8 @@ func (l *lane) QueueDownload(dst unsafe.Pointer, src uintptr, bytes int) {
 	l.timeOperator("Download", func() { device.AsCopyQueuer(l.to).QueueDownload(dst, src, bytes) })
 }
 
+func (l *lane) Mark() (wait func()) { return device.AsCopyQueuer(l.to).Mark() }
+
 func (l *lane) Zero(dst uintptr, bytes int) {
 	l.timeOperator("Zero", func() { l.to.Zero(dst, bytes) })
 }
@@ -127,6 +129,10 @@ func (l *lane) AttentionBackward(dqkv, dout, out, qkv device.Mat, lse device.F32
 func (l *lane) DenseAllAction(out device.F64, dUsers, dItems device.Mat, a *device.AllAction) {
 	l.recordProducts(func() []Product { return lossProducts(dItems, a) })
 	l.timeOperator("DenseAllAction", func() { l.to.DenseAllAction(out, dUsers, dItems, a) })
+}
+
+func (l *lane) CrossEntropy(out device.F64, d, logits, labels device.F32) {
+	l.timeOperator("CrossEntropy", func() { l.to.CrossEntropy(out, d, logits, labels) })
 }
 
 func (l *lane) ToFixed(acc device.I64, x device.F32, limit float32, bad device.I64) {

@@ -22,6 +22,8 @@ enum { LT_DESC_TRANSA = 3, LT_DESC_TRANSB = 4, LT_DESC_EPILOGUE = 7 };
 enum { LT_DESC_BIAS_POINTER = 8 };
 // cublasLtEpilogue_t
 enum { LT_EPILOGUE_DEFAULT = 1, LT_EPILOGUE_BIAS = 4 };
+// attributes of layouts: uint64_t, uint64_t and int64_t
+enum { LT_LAYOUT_ROWS = 2, LT_LAYOUT_COLS = 3, LT_LAYOUT_LD = 4 };
 // attribute of preferences: size in bytes, uint64_t
 enum { LT_PREF_MAX_WORKSPACE = 1 };
 // attributes of preferences, uint32_t each
@@ -57,6 +59,7 @@ struct lt_calls {
   int (*MatmulDescDestroy)(void *desc);
   int (*MatmulDescSetAttribute)(void *desc, int attribute, const void *value, size_t bytes);
   int (*MatrixLayoutCreate)(void **layout, int type, uint64_t rows, uint64_t cols, int64_t ld);
+  int (*MatrixLayoutSetAttribute)(void *layout, int attribute, const void *value, size_t bytes);
   int (*MatrixLayoutDestroy)(void *layout);
   int (*MatmulPreferenceCreate)(void **preference);
   int (*MatmulPreferenceDestroy)(void *preference);
@@ -73,4 +76,4 @@ struct lt_calls {
 #define LT_EACH_CALL(X)                                                                                                                    \
   X(GetVersion) X(GetStatusName) X(Create) X(Destroy) X(MatmulDescCreate) X(MatmulDescDestroy) X(MatmulDescSetAttribute) X(MatrixLayoutCreate) \
   X(MatrixLayoutDestroy) X(MatmulPreferenceCreate) X(MatmulPreferenceDestroy) X(MatmulPreferenceSetAttribute) X(MatmulAlgoGetHeuristic)         \
-  X(MatmulAlgoConfigGetAttribute) X(MatmulAlgoConfigSetAttribute) X(Matmul)
+  X(MatmulAlgoConfigGetAttribute) X(MatmulAlgoConfigSetAttribute) X(MatrixLayoutSetAttribute) X(Matmul)

@@ -26,18 +26,28 @@ func (l *Library) AvoidSplitDefect(major int) bool {
 	return l.hasSplitDefect
 }
 
-// avoidSplitDefect lowers the number of parts until it is safe. Fewer parts need less workspace.
-func (p *Plan) avoidSplitDefect(terms int) error {
+// split is how an algorithm with the defect was proposed. It is zero for other algorithms.
+type split struct{ parts, stageSize int }
+
+func (p *Plan) findSplit() split {
+	if !p.library.hasSplitDefect {
+		return split{}
+	}
 	var attributes [C.LT_ATTRIBUTES]C.uint32_t
 	C.lt_algorithm_attributes(p.c, &attributes[0])
 	if attributes[C.LT_ALGO_ID] != defectiveAlgorithm {
+		return split{}
+	}
+	return split{int(int32(attributes[C.LT_ALGO_PARTS])), findStageSize(int(attributes[C.LT_ALGO_STAGES]))}
+}
+
+// avoidSplitDefect lowers the proposed number of parts until it is safe for the plan's present
+// shape. Fewer parts need less workspace.
+func (p *Plan) avoidSplitDefect() error {
+	if p.split.parts <= 1 {
 		return nil
 	}
-	proposed := int(int32(attributes[C.LT_ALGO_PARTS]))
-	parts := chooseSafeParts(terms, proposed, findStageSize(int(attributes[C.LT_ALGO_STAGES])))
-	if parts == proposed {
-		return nil
-	}
+	parts := chooseSafeParts(p.shape.Inner, p.split.parts, p.split.stageSize)
 	return p.library.statusError("set the parts of a sum", C.lt_set_parts(p.c, C.int32_t(parts)))
 }
 

@@ -119,8 +119,6 @@ template <int N> struct Tile {
   }
 };
 
-__device__ __forceinline__ int lane_column() { return lane_of_thread() % 4 * 2; }
-
 // dot_products returns own * streamed^T.
 template <int D>
 __device__ __forceinline__ Tile<STEP> dot_products(const Own<D> &own, const Rows<D> &streamed) {

@@ -174,12 +174,33 @@ extern "C" __global__ void __launch_bounds__(128)
   if (threadIdx.x % WARP_SIZE == 0) tau[r] = -sum;
 }
 
-// out[0] += sum of loss, out[1] += sum of tau. One block: thread l adds rows l, l+256, ...
-extern "C" __global__ void __launch_bounds__(256)
-    loss_sum(INOUT double *out, const double *loss, const double *tau, int64_t rows) {
+// out[0] += sum of loss, out[1] += sum of tau. Unless dlog_tau is null, the new out[1] is added to
+// it, but not a positive one if is_clamped. One block: thread l adds rows l, l+1024, ...
+extern "C" __global__ void __launch_bounds__(1024)
+    loss_sum(INOUT double *out, INOUT float *dlog_tau, bool is_clamped, const double *loss,
+             const double *tau, int64_t rows) {
   BlockReduction reduce;
   double losses = 0, taus = 0;
-  for (int64_t r = threadIdx.x; r < rows; r += blockDim.x) losses += loss[r], taus += tau[r];
+#pragma unroll 4
+  for (int64_t r = threadIdx.x; r < rows; r += 1024) losses += loss[r], taus += tau[r];
   losses = reduce.sum(losses), taus = reduce.sum(taus);
-  if (threadIdx.x == 0) out[0] += losses, out[1] += taus;
+  if (threadIdx.x > 0) return;
+  out[0] += losses, taus = out[1] += taus;
+  if (dlog_tau && !(is_clamped && taus > 0)) *dlog_tau += static_cast<float>(taus);
+}
+
+// out[0] = the sum of the cross-entropies of n logits, and d = their derivatives. A negative label is
+// unknown, and adds nothing. One block: thread l has the logits l, l+1024, ...
+extern "C" __global__ void __launch_bounds__(1024)
+    cross_entropy(double *out, float *d, const float *logits, const float *labels, int64_t n) {
+  BlockReduction reduce;
+  double loss = 0;
+  for (int64_t i = threadIdx.x; i < n; i += 1024) {
+    // With the sign that makes the label 0, nothing cancels.
+    float label = labels[i], sign = 1.0f - 2.0f * label, x = sign * logits[i], e = exp_f(-fabsf(x));
+    d[i] = label < 0 ? 0.0f : sign * (x > 0.0f ? 1.0f : e) / (1.0f + e);
+    loss += label < 0 ? 0.0 : static_cast<double>((x > 0.0f ? x : 0.0f) + log1p_f(e));
+  }
+  loss = reduce.sum(loss);
+  if (threadIdx.x == 0) out[0] = loss;
 }

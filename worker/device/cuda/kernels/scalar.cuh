@@ -69,20 +69,20 @@ __device__ __forceinline__ double sin_turns(double g) {
   return x * q * (1.0 - 2.0 * h * h);
 }
 
-// mix implements internal/counter.Mix.
-__device__ __forceinline__ uint64_t mix(uint64_t x) {
-  x = (x ^ x >> 30) * 0xBF58476D1CE4E5B9ull;
-  x = (x ^ x >> 27) * 0x94D049BB133111EBull;
-  return x ^ x >> 31;
-}
 constexpr uint64_t GOLDEN = 0x9E3779B97F4A7C15ull;
+
+// is_kept tells whether the upper 24 bits of internal/counter.Mix(x) are at least threshold, which
+// is below 2^24. They depend neither on its last shift, nor on the lower half of its second product.
+__device__ __forceinline__ bool is_kept(uint64_t x, uint32_t threshold) {
+  x = (x ^ x >> 30) * 0xBF58476D1CE4E5B9ull;
+  return static_cast<uint32_t>((x ^ x >> 27) * 0x94D049BB133111EBull >> 32) >= threshold << 8;
+}
 
 // apply_dropout returns x scaled, or 0, depending on number i of the random stream key. threshold 0
 // disables dropout.
 __device__ __forceinline__ float apply_dropout(float x, uint64_t key, uint32_t threshold, float keep, int64_t i) {
   if (threshold == 0) return x;
-  uint32_t draw = static_cast<uint32_t>(mix(key + GOLDEN * (static_cast<uint64_t>(i) + 1)) >> 40);
-  return draw >= threshold ? x / keep : 0.0f;
+  return is_kept(key + GOLDEN * (static_cast<uint64_t>(i) + 1), threshold) ? x / keep : 0.0f;
 }
 
 // round_to_bf16 rounds x to bfloat16, to nearest even, if bf16 is set.

@@ -1,93 +1,119 @@
 // Operators between the last backward and the next step. They use only correctly rounded IEEE
-// operations in the order of device.Update, so that every device computes the same bits. Grid
-// (ceil(n/256)), 256 threads: one thread per element unless a comment says otherwise. Counts are
+// operations in the order of device.Update, so that every device computes the same bits. Counts are
 // integers, whose order of addition does not matter. All kernels are memory-bound.
-#include "scalar.cuh"
+#include "vector.cuh"
 
-constexpr double TWO48 = 281474976710656.0;
-
-__device__ __forceinline__ int64_t vector_index() { return static_cast<int64_t>(blockIdx.x) * 256 + threadIdx.x; }
-
-// count_refused adds the number of NaN to bad[0], the number of values that are too large to
-// bad[1], and the sum of the converted integers to bad[2]. `added` is the integer of this thread.
-// All threads of the block must call it.
-__device__ __forceinline__ void count_refused(int64_t *bad, int nan, int over, uint64_t added) {
-  __shared__ uint64_t of_warp[8]; // atomic additions to one address take turns, so a block makes one
-  added = warp_sum(added);
-  if (threadIdx.x % 32 == 0) of_warp[threadIdx.x / 32] = added;
-  int nans = __syncthreads_count(nan), overs = __syncthreads_count(over);
-  if (threadIdx.x > 0) return;
-  for (int w = 1; w < 8; w++) added += of_warp[w];
-  atomicAdd(reinterpret_cast<unsigned long long *>(bad) + 2, static_cast<unsigned long long>(added));
-  if (nans) atomicAdd(reinterpret_cast<unsigned long long *>(bad), static_cast<unsigned long long>(nans));
-  if (overs) atomicAdd(reinterpret_cast<unsigned long long *>(bad) + 1, static_cast<unsigned long long>(overs));
-}
-
-// acc += round(x * 2^48) where |x| < limit.
-extern "C" __global__ void __launch_bounds__(256) to_fixed(INOUT int64_t *acc, const float *x, int64_t n, float limit, INOUT int64_t *bad) {
-  int64_t i = vector_index();
-  float v = i < n ? x[i] : 0.0f;
-  bool nan = v != v, over = !nan && (v >= limit || v <= -limit);
-  uint64_t k = i < n && !nan && !over ? static_cast<uint64_t>(__double2ll_rn(__dmul_rn(static_cast<double>(v), TWO48))) : 0;
-  if (i < n) acc[i] = static_cast<int64_t>(static_cast<uint64_t>(acc[i]) + k);
-  count_refused(bad, i < n && nan, i < n && over, k);
-}
-
-// x = float(acc / 2^48 / divisor).
-extern "C" __global__ void __launch_bounds__(256) from_fixed(float *x, const int64_t *acc, int64_t n, double divisor) {
-  int64_t i = vector_index();
-  if (i < n) x[i] = __double2float_rn(__ddiv_rn(__ddiv_rn(__ll2double_rn(acc[i]), TWO48), divisor));
-}
-
-// Raises the exponent of each block of 256 elements to at least that of its largest magnitude. One
-// thread block per block of elements.
-extern "C" __global__ void __launch_bounds__(256) raise_exponents(INOUT int8_t *exponents, const float *x, int64_t n) {
-  __shared__ int32_t largest[8];
-  int64_t i = vector_index();
-  int32_t size = i < n ? static_cast<int32_t>(__float_as_uint(x[i]) & 0x7FFFFFFFu) : 0;
-  for (int d = 16; d > 0; d /= 2) {
-    int32_t other = __shfl_xor_sync(0xFFFFFFFFu, size, d);
-    size = other > size ? other : size;
-  }
-  if (threadIdx.x % 32 == 0) largest[threadIdx.x / 32] = size;
+// add_to_sums adds the N numbers of every thread of a block of 256 to the N sums. Atomic additions
+// to one address take turns, so a block makes only one to each. All threads must call it, once.
+template <int N> __device__ __forceinline__ void add_to_sums(uint64_t *sums, uint64_t (&parts)[N]) {
+  __shared__ uint64_t of_warp[8][N];
+  unrolled<N>([&](int i) {
+    uint64_t sum = warp_sum(parts[i]);
+    if (threadIdx.x % WARP_SIZE == 0) of_warp[threadIdx.x / WARP_SIZE][i] = sum;
+  });
   __syncthreads();
-  if (threadIdx.x > 0) return;
-  for (int w = 1; w < 8; w++) size = largest[w] > size ? largest[w] : size;
-  int32_t beyond = (size >> 23) - 126;
-  beyond = beyond < -96 ? -96 : beyond > 96 ? 96 : beyond;
-  if (beyond > exponents[blockIdx.x]) exponents[blockIdx.x] = static_cast<int8_t>(beyond);
+  if (threadIdx.x >= N) return;
+  uint64_t sum = 0;
+  unrolled<8>([&](int w) { sum += of_warp[w][threadIdx.x]; });
+  if (sum) atomicAdd(reinterpret_cast<unsigned long long *>(sums + threadIdx.x), static_cast<unsigned long long>(sum));
 }
+
+// Block is a warp's block of 256 elements, which share an exponent. The kernels that use it have the
+// grid (ceil(n/2048)), and each lane has every 32nd element of the block.
+struct Block {
+  static constexpr int ELEMENTS = 256, EACH = ELEMENTS / WARP_SIZE;
+  int64_t number, n;
+
+  __device__ __forceinline__ explicit Block(int64_t n) : number(static_cast<int64_t>(blockIdx.x) * 8 + threadIdx.x / WARP_SIZE), n(n) {}
+  __device__ __forceinline__ bool exists() const { return number * ELEMENTS < n; }
+  __device__ __forceinline__ int64_t index(int i) const { return number * ELEMENTS + i * WARP_SIZE + threadIdx.x % WARP_SIZE; }
+
+  // Elements from n on are 0.
+  template <class T> __device__ __forceinline__ void read(T (&x)[EACH], const void *from) const {
+    unrolled<EACH>([&](int i) { x[i] = index(i) < n ? static_cast<const T *>(from)[index(i)] : T{}; });
+  }
+  template <class T> __device__ __forceinline__ void write(void *to, const T (&x)[EACH]) const {
+    unrolled<EACH>([&](int i) {
+      if (index(i) < n) static_cast<T *>(to)[index(i)] = x[i];
+    });
+  }
+
+  // raise raises the block's exponent to at least that of the largest magnitude of x.
+  __device__ __forceinline__ void raise(int8_t *exponents, const float (&x)[EACH]) const {
+    int32_t size = 0;
+    unrolled<EACH>([&](int i) { size = max(size, static_cast<int32_t>(__float_as_uint(x[i]) & 0x7FFFFFFFu)); });
+    unrolled<5>([&](int level) { size = max(size, __shfl_xor_sync(ALL_LANES, size, 1 << level)); });
+    int32_t beyond = min(max((size >> 23) - 126, -96), 96);
+    if (threadIdx.x % WARP_SIZE == 0 && exists() && beyond > exponents[number]) exponents[number] = static_cast<int8_t>(beyond);
+  }
+};
 
 // exp2_double returns 2^e for e in -1022..1023.
 __device__ __forceinline__ double exp2_double(int e) { return __longlong_as_double(static_cast<long long>(e + 1023) << 52); }
 
-template <class W, class U> __device__ __forceinline__ void to_blocks(W *acc, const float *x, int64_t n, const int8_t *exponents, int fraction, int64_t *bad) {
-  int64_t i = vector_index();
-  float v = i < n ? x[i] : 0.0f;
-  // both operations are exact
-  double y = static_cast<double>(v) * exp2_double(fraction - exponents[blockIdx.x]), limit = exp2_double(fraction) - 0.5;
-  bool nan = v != v, over = !nan && (y >= limit || y <= -limit);
-  uint64_t k = i < n && !nan && !over ? static_cast<uint64_t>(__double2ll_rn(y)) : 0;
-  if (i < n) acc[i] = static_cast<W>(static_cast<U>(static_cast<U>(acc[i]) + static_cast<U>(k)));
-  count_refused(bad, i < n && nan, i < n && over, k);
+constexpr int FIXED_FRACTION = 48; // exact.FractionBits
+
+// add_words_of adds round(x * scale) to the words where |x * scale| < limit. The product is exact.
+// counts receives the numbers of NaN and of values that are too large, and the sum of the integers.
+template <class Word>
+__device__ __forceinline__ void add_words_of(const Block &b, void *acc, bool first, const float (&x)[Block::EACH], double scale, double limit, uint64_t (&counts)[3]) {
+  Word words[Block::EACH] = {};
+  if (!first) b.read(words, acc);
+  unrolled<Block::EACH>([&](int i) {
+    double y = static_cast<double>(x[i]) * scale;
+    bool nan = x[i] != x[i], over = !nan && (y >= limit || y <= -limit);
+    uint64_t k = nan || over ? 0 : static_cast<uint64_t>(__double2ll_rn(y));
+    words[i] = static_cast<Word>(words[i] + static_cast<Word>(k));
+    counts[0] += nan, counts[1] += over && b.index(i) < b.n, counts[2] += k;
+  });
+  b.write(acc, words);
 }
 
-// acc += round(x * 2^(fraction-exponent)). One thread block per block of elements.
-extern "C" __global__ void __launch_bounds__(256) to_blocks16(INOUT int16_t *acc, const float *x, int64_t n, const int8_t *exponents, int fraction, INOUT int64_t *bad) {
-  to_blocks<int16_t, uint16_t>(acc, x, n, exponents, fraction, bad);
-}
-extern "C" __global__ void __launch_bounds__(256) to_blocks32(INOUT int32_t *acc, const float *x, int64_t n, const int8_t *exponents, int fraction, INOUT int64_t *bad) {
-  to_blocks<int32_t, uint32_t>(acc, x, n, exponents, fraction, bad);
+// Converts x, and adds it to words of 2, 4 or 8 bytes, which are taken for 0 if first is set. Words
+// of 8 bytes have a fixed point and a limit, and the others a fraction and exponents. Unless seen is
+// null, its exponents are raised. bad receives the counts of device.Update.
+extern "C" __global__ void __launch_bounds__(256) to_words(INOUT void *acc, int bytes, bool first, const float *x, int64_t n, float limit, const int8_t *exponents,
+    int fraction, INOUT int8_t *seen, INOUT int64_t *bad) {
+  Block b(n);
+  float values[Block::EACH];
+  uint64_t counts[3] = {};
+  b.read(values, x);
+  if (bytes == 8) {
+    add_words_of<uint64_t>(b, acc, first, values, exp2_double(FIXED_FRACTION), static_cast<double>(limit) * exp2_double(FIXED_FRACTION), counts);
+  } else {
+    double scale = exp2_double(fraction - (b.exists() ? exponents[b.number] : 0)), most = exp2_double(fraction) - 0.5;
+    if (bytes == 4) add_words_of<uint32_t>(b, acc, first, values, scale, most, counts);
+    else add_words_of<uint16_t>(b, acc, first, values, scale, most, counts);
+  }
+  if (seen) b.raise(seen, values);
+  add_to_sums(reinterpret_cast<uint64_t *>(bad), counts);
 }
 
-// x = float(acc * (2^(exponent-fraction) / divisor)).
-extern "C" __global__ void __launch_bounds__(256) from_blocks16(float *x, const int16_t *acc, int64_t n, const int8_t *exponents, int fraction, double divisor) {
-  int64_t i = vector_index();
-  if (i < n) x[i] = __double2float_rn(__dmul_rn(static_cast<double>(acc[i]), __ddiv_rn(exp2_double(exponents[blockIdx.x] - fraction), divisor)));
+// Raises the exponent of each block to at least that of its largest magnitude.
+extern "C" __global__ void __launch_bounds__(256) raise_exponents(INOUT int8_t *exponents, const float *x, int64_t n) {
+  Block b(n);
+  float values[Block::EACH];
+  b.read(values, x);
+  b.raise(exponents, values);
 }
-extern "C" __global__ void __launch_bounds__(256) from_blocks32(float *x, const int32_t *acc, int64_t n, const int8_t *exponents, int fraction, double divisor) {
-  int64_t i = vector_index();
-  if (i < n) x[i] = __double2float_rn(__dmul_rn(static_cast<double>(acc[i]), __ddiv_rn(exp2_double(exponents[blockIdx.x] - fraction), divisor)));
+
+template <class Word, class Convert> __device__ __forceinline__ void convert_words(const Block &b, float *x, const void *acc, Convert convert) {
+  Word words[Block::EACH];
+  float values[Block::EACH];
+  b.read(words, acc);
+  unrolled<Block::EACH>([&](int i) { values[i] = __double2float_rn(convert(__ll2double_rn(words[i]))); });
+  b.write(x, values);
+}
+
+// x = float(acc / 2^48 / divisor) for words of 8 bytes, and x = float(acc * (2^(exponent-fraction) /
+// divisor)) for those of 2 or 4.
+extern "C" __global__ void __launch_bounds__(256) from_words(float *x, const void *acc, int bytes, int64_t n, const int8_t *exponents, int fraction, double divisor) {
+  Block b(n);
+  if (!b.exists()) return;
+  if (bytes == 8) return convert_words<int64_t>(b, x, acc, [&](double word) { return __ddiv_rn(__dmul_rn(word, exp2_double(-FIXED_FRACTION)), divisor); });
+  auto scale = [factor = __ddiv_rn(exp2_double(exponents[b.number] - fraction), divisor)](double word) { return __dmul_rn(word, factor); };
+  if (bytes == 4) convert_words<int32_t>(b, x, acc, scale);
+  else convert_words<int16_t>(b, x, acc, scale);
 }
 
 // sums[b] = the sum of squares of the 4,096 elements of block b. Thread l adds elements l, l+256,
@@ -97,7 +123,10 @@ extern "C" __global__ void __launch_bounds__(256) squared_norm(double *sums, con
   int l = static_cast<int>(threadIdx.x);
   int64_t first = static_cast<int64_t>(blockIdx.x) * 4096;
   double s = 0;
-  for (int64_t i = first + l; i < n && i < first + 4096; i += 256) s = __dadd_rn(s, __dmul_rn(static_cast<double>(x[i]), static_cast<double>(x[i])));
+  unrolled<4096 / 256>([&](int i) {
+    double v = first + i * 256 + l < n ? static_cast<double>(x[first + i * 256 + l]) : 0.0;
+    s = __dadd_rn(s, __dmul_rn(v, v));
+  });
   lane[l] = s;
   for (int d = 128; d > 0; d /= 2) {
     __syncthreads();
@@ -126,28 +155,32 @@ __device__ __forceinline__ uint64_t word_hash(uint32_t w, uint64_t i) {
 }
 __device__ __forceinline__ uint64_t word_hash(float f, uint64_t i) { return word_hash(__float_as_uint(f), i); }
 
-// add_to_sum adds `part` of every thread to *sum. The order does not matter for integers.
-__device__ __forceinline__ void add_to_sum(uint64_t *sum, uint64_t part) {
-  part = warp_sum(part);
-  if (threadIdx.x % 32 == 0) atomicAdd(reinterpret_cast<unsigned long long *>(sum), static_cast<unsigned long long>(part));
+// The kernels below have a grid of limited size, in which each thread takes several elements.
+__device__ __forceinline__ int64_t vector_index() { return static_cast<int64_t>(blockIdx.x) * 256 + threadIdx.x; }
+
+// add_terms adds term(i) to *sum for all i < n.
+template <class Term> __device__ __forceinline__ void add_terms(uint64_t *sum, int64_t n, Term term) {
+  uint64_t s[1] = {};
+  int64_t i = vector_index(), step = static_cast<int64_t>(gridDim.x) * 256;
+  for (; i + 3 * step < n; i += 4 * step) unrolled<4>([&](int k) { s[0] += term(i + k * step); });
+  for (; i < n; i += step) s[0] += term(i);
+  add_to_sums(sum, s);
 }
 
-// *sum += n signed integers of 2, 4 or 8 bytes. Each thread adds several words.
+template <class Word> __device__ __forceinline__ void add_signed(uint64_t *sum, const void *words, int64_t n) {
+  add_terms(sum, n, [&](int64_t i) { return static_cast<uint64_t>(static_cast<int64_t>(static_cast<const Word *>(words)[i])); });
+}
+
+// *sum += n signed integers of 2, 4 or 8 bytes.
 extern "C" __global__ void __launch_bounds__(256) sum_words(INOUT uint64_t *sum, const void *words, int64_t n, int bytes) {
-  uint64_t s = 0;
-  for (int64_t i = vector_index(); i < n; i += static_cast<int64_t>(gridDim.x) * 256) {
-    int64_t word = bytes == 2 ? static_cast<const int16_t *>(words)[i] : bytes == 4 ? static_cast<const int32_t *>(words)[i] : static_cast<const int64_t *>(words)[i];
-    s += static_cast<uint64_t>(word);
-  }
-  add_to_sum(sum, s);
+  if (bytes == 2) add_signed<int16_t>(sum, words, n);
+  else if (bytes == 4) add_signed<int32_t>(sum, words, n);
+  else add_signed<int64_t>(sum, words, n);
 }
 
-// *sum += the hashes of the words of x. The first word has the index first. Each thread hashes
-// several words.
+// *sum += the hashes of the words of x. The first word has the index first.
 extern "C" __global__ void __launch_bounds__(256) hash(INOUT uint64_t *sum, const uint32_t *x, int64_t n, uint64_t first) {
-  uint64_t s = 0;
-  for (int64_t i = vector_index(); i < n; i += static_cast<int64_t>(gridDim.x) * 256) s += word_hash(x[i], first + static_cast<uint64_t>(i));
-  add_to_sum(sum, s);
+  add_terms(sum, n, [&](int64_t i) { return word_hash(x[i], first + static_cast<uint64_t>(i)); });
 }
 
 // AdamW with g scaled: m = b1*m + (1-b1)*g; v = b2*v + (1-b2)*(g*g); p = p - lr*((m/c1) /
@@ -167,7 +200,8 @@ extern "C" __global__ void __launch_bounds__(256) adamw(INOUT float *p, INOUT fl
     m[i] = m1, v[i] = v1, p[i] = y;
     params += word_hash(y, word), moments += word_hash(m1, word + size) + word_hash(v1, word + 2 * size);
   }
-  add_to_sum(sums, params), add_to_sum(sums + 1, moments);
+  uint64_t hashes[] = {params, moments};
+  add_to_sums(sums, hashes);
 }
 
 // The update with one moment of device.Update. Hashes are those of adamw, with zeros for v. Each
@@ -185,5 +219,6 @@ extern "C" __global__ void __launch_bounds__(256) momentum(INOUT float *p, INOUT
     m[i] = m1, p[i] = y;
     params += word_hash(y, word), moments += word_hash(m1, word + size) + word_hash(0.0f, word + 2 * size);
   }
-  add_to_sum(sums, params), add_to_sum(sums + 1, moments);
+  uint64_t hashes[] = {params, moments};
+  add_to_sums(sums, hashes);
 }

@@ -48,6 +48,24 @@ template <int N> __device__ __forceinline__ void store(float *to, const float (&
   });
 }
 
+// is_aligned tells whether load and store can access floats at this address.
+__device__ __forceinline__ bool is_aligned(const float *at) {
+  return reinterpret_cast<uintptr_t>(at) % sizeof(float4) == 0;
+}
+
+// lane_column returns the first of the lane's columns in a fragment of sums: see tensor.cuh.
+__device__ __forceinline__ int lane_column() { return static_cast<int>(threadIdx.x % 4) * 2; }
+
+// The 4 lanes of a quad have the same rows of a fragment.
+__device__ __forceinline__ float quad_sum(float x) {
+  unrolled<2>([&](int i) { x += __shfl_xor_sync(ALL_LANES, x, 1 << i); });
+  return x;
+}
+__device__ __forceinline__ float quad_max(float x) {
+  unrolled<2>([&](int i) { x = fmaxf(x, __shfl_xor_sync(ALL_LANES, x, 1 << i)); });
+  return x;
+}
+
 // dropout_factors returns what apply_dropout does to the elements from `first` on, as factors.
 __device__ __forceinline__ void dropout_factors(float (&factor)[GROUP], uint64_t key,
                                                 uint32_t threshold, float keep, int64_t first) {
@@ -56,7 +74,7 @@ __device__ __forceinline__ void dropout_factors(float (&factor)[GROUP], uint64_t
   uint64_t counter = key + GOLDEN * static_cast<uint64_t>(first);
   unrolled<GROUP>([&](int i) {
     counter += GOLDEN;
-    factor[i] = static_cast<uint32_t>(mix(counter) >> 40) >= threshold ? kept : 0.0f;
+    factor[i] = is_kept(counter, threshold) ? kept : 0.0f;
   });
 }
 

@@ -37,6 +37,7 @@ func TestPTXEdgeCases(t *testing.T) {
 		"bfind.shiftamt.u32 %r0, 0;":   0xFFFFFFFF,
 		"bfind.shiftamt.u32 %r0, 5;":   29,
 		"brev.b32 %r0, 3;":             0xC0000000,
+		"popc.b32 %r0, -2;":            31,
 		"mov.b64 %d, {1, 2};":          2<<32 | 1,
 		"cvt.s64.s32 %d, 0x80000000;":  0xFFFFFFFF80000000,
 

@@ -76,6 +76,7 @@ void add_bit_fields(InstructionSet &set) {
     return (into & ~mask) | (field << position & mask);
   });
   set.add_lanewise("bfind.shiftamt.u32", [](uint32_t a) { return a ? std::countl_zero(a) : -1; });
+  set.add_lanewise("popc.b32", [](uint32_t a) { return std::popcount(a); });
   set.add_lanewise("brev.b32", [](uint32_t a) {
     uint32_t reversed = 0;
     for (int bit = 0; bit < 32; bit++) reversed |= (a >> bit & 1) << (31 - bit);

@@ -10,14 +10,15 @@ var Images = map[string][]string{
 	"flash":     {"flash_forward", "flash_backward_q", "flash_backward_kv"},
 	"gather":    {"gather", "scatter_add", "scatter_add_parts", "max_rows", "max_rows_backward"},
 	"gemm":      {"gemm", "gemm_bf16"},
-	"linear":    {"add_bias", "gelu", "add_residual", "scale_by", "add", "multiply", "dropout", "clear", "column_sums", "add_parts"},
-	"loss":      {"loss_gather", "loss_derivatives", "loss_scatter", "loss_spread", "loss_sum"},
+	"linear":    {"add_bias", "gelu", "add_residual", "add", "multiply", "dropout", "clear", "column_sums", "add_parts"},
+	"loss":      {"loss_gather", "loss_derivatives", "loss_scatter", "loss_spread", "loss_sum", "cross_entropy"},
 	"narrow":    {"round_rows", "widen_rows", "narrow_gelu", "narrow_column_sums", "add_row_parts"},
 	"norm":      {"layer_norm", "layer_norm_backward", "layer_norm_weights", "l2_norm", "l2_norm_backward"},
 	"residual":  {"residual_norm", "residual_norm_backward"},
 	"scatter":   {"scatter_rows"},
+	"small":     {"small_product"},
 	"time":      {"encode_time", "encode_time_backward"},
-	"update":    {"to_fixed", "from_fixed", "raise_exponents", "to_blocks16", "to_blocks32", "from_blocks16", "from_blocks32", "squared_norm", "add_pairs", "sum_words", "hash", "adamw", "momentum"},
+	"update":    {"to_words", "raise_exponents", "from_words", "squared_norm", "add_pairs", "sum_words", "hash", "adamw", "momentum"},
 	"words":     {"add_words"},
 }
 
@@ -62,8 +63,8 @@ func FlashBackwardKv(dkv Matrix, stats device.F32, dout device.Mat16, qkv device
 }
 
 // Gather calls gather of gather.cu.
-func Gather(dst device.Mat, cols int, src device.Mat, srcRows int, index device.I32, add bool, bad device.I32) Call {
-	return newCall("gather", 256, strided(reads|writes, Of(dst)), integer(cols), strided(reads, Of(src)), integer(srcRows), buffer(reads, index), boolean(add), buffer(writes, bad))
+func Gather(dst device.Mat, rows int, cols int, src device.Mat, srcRows int, index device.I32, add bool, bad device.I32) Call {
+	return newCall("gather", 256, strided(reads|writes, Of(dst)), integer(rows), integer(cols), strided(reads, Of(src)), integer(srcRows), buffer(reads, index), boolean(add), buffer(writes, bad))
 }
 
 // ScatterAdd calls scatter_add of gather.cu.
@@ -97,43 +98,38 @@ func GemmBf16(c Matrix, rounded bool, a Matrix, transA bool, b Matrix, transB bo
 }
 
 // AddBias calls add_bias of linear.cu.
-func AddBias(y device.Mat, cols int, bias device.F32) Call {
-	return newCall("add_bias", 256, strided(reads|writes, Of(y)), integer(cols), buffer(reads, bias))
+func AddBias(y device.Mat, rows int, cols int, bias device.F32) Call {
+	return newCall("add_bias", 256, strided(reads|writes, Of(y)), integer(rows), integer(cols), buffer(reads, bias))
 }
 
 // Gelu calls gelu of linear.cu.
-func Gelu(y device.Mat, slope device.Mat, cols int, bias device.F32, key device.Dropout) Call {
-	return newCall("gelu", 256, strided(reads|writes, Of(y)), strided(writes, Of(slope)), integer(cols), buffer(reads, bias), dropout(key))
+func Gelu(y device.Mat, slope device.Mat, rows int, cols int, bias device.F32, key device.Dropout) Call {
+	return newCall("gelu", 256, strided(reads|writes, Of(y)), strided(writes, Of(slope)), integer(rows), integer(cols), buffer(reads, bias), dropout(key))
 }
 
 // AddResidual calls add_residual of linear.cu.
-func AddResidual(y device.Mat, residual device.Mat, cols int, bias device.F32, key device.Dropout) Call {
-	return newCall("add_residual", 256, strided(reads|writes, Of(y)), strided(reads, Of(residual)), integer(cols), buffer(reads, bias), dropout(key))
-}
-
-// ScaleBy calls scale_by of linear.cu.
-func ScaleBy(y device.Mat, s device.Mat, cols int) Call {
-	return newCall("scale_by", 256, strided(reads|writes, Of(y)), strided(reads, Of(s)), integer(cols))
+func AddResidual(y device.Mat, residual device.Mat, rows int, cols int, bias device.F32, key device.Dropout) Call {
+	return newCall("add_residual", 256, strided(reads|writes, Of(y)), strided(reads, Of(residual)), integer(rows), integer(cols), buffer(reads, bias), dropout(key))
 }
 
 // Add calls add of linear.cu.
-func Add(y device.Mat, a device.Mat, b device.Mat, cols int) Call {
-	return newCall("add", 256, strided(writes, Of(y)), strided(reads, Of(a)), strided(reads, Of(b)), integer(cols))
+func Add(y device.Mat, a device.Mat, b device.Mat, rows int, cols int) Call {
+	return newCall("add", 256, strided(writes, Of(y)), strided(reads, Of(a)), strided(reads, Of(b)), integer(rows), integer(cols))
 }
 
 // Multiply calls multiply of linear.cu.
-func Multiply(y device.Mat, a device.Mat, b device.Mat, s device.Mat, cols int) Call {
-	return newCall("multiply", 256, strided(writes, Of(y)), strided(reads, Of(a)), strided(reads, Of(b)), strided(reads, Of(s)), integer(cols))
+func Multiply(y device.Mat, a device.Mat, b device.Mat, s device.Mat, rows int, cols int) Call {
+	return newCall("multiply", 256, strided(writes, Of(y)), strided(reads, Of(a)), strided(reads, Of(b)), strided(reads, Of(s)), integer(rows), integer(cols))
 }
 
 // Dropout calls dropout of linear.cu.
-func Dropout(y device.Mat, x device.Mat, cols int, key device.Dropout) Call {
-	return newCall("dropout", 256, strided(writes, Of(y)), strided(reads, Of(x)), integer(cols), dropout(key))
+func Dropout(y device.Mat, x device.Mat, rows int, cols int, key device.Dropout) Call {
+	return newCall("dropout", 256, strided(writes, Of(y)), strided(reads, Of(x)), integer(rows), integer(cols), dropout(key))
 }
 
 // Clear calls clear of linear.cu.
-func Clear(y device.Mat, cols int) Call {
-	return newCall("clear", 256, strided(writes, Of(y)), integer(cols))
+func Clear(y device.Mat, rows int, cols int) Call {
+	return newCall("clear", 256, strided(writes, Of(y)), integer(rows), integer(cols))
 }
 
 // ColumnSums calls column_sums of linear.cu.
@@ -167,8 +163,13 @@ func LossSpread(dusers device.Mat, tau device.F64, du device.F32, users device.M
 }
 
 // LossSum calls loss_sum of loss.cu.
-func LossSum(out device.F64, loss device.F64, tau device.F64, rows int) Call {
-	return newCall("loss_sum", 256, buffer(reads|writes, out), buffer(reads, loss), buffer(reads, tau), integer(rows))
+func LossSum(out device.F64, dlogTau device.F32, isClamped bool, loss device.F64, tau device.F64, rows int) Call {
+	return newCall("loss_sum", 1024, buffer(reads|writes, out), buffer(reads|writes, dlogTau), boolean(isClamped), buffer(reads, loss), buffer(reads, tau), integer(rows))
+}
+
+// CrossEntropy calls cross_entropy of loss.cu.
+func CrossEntropy(out device.F64, d device.F32, logits device.F32, labels device.F32, n int) Call {
+	return newCall("cross_entropy", 1024, buffer(writes, out), buffer(writes, d), buffer(reads, logits), buffer(reads, labels), integer(n))
 }
 
 // RoundRows calls round_rows of narrow.cu.
@@ -193,7 +194,7 @@ func NarrowColumnSums(parts device.F32, scaled device.Mat16, dy device.Mat16, sl
 
 // AddRowParts calls add_row_parts of narrow.cu.
 func AddRowParts(a device.F32, b device.F32, c device.F32, parts device.F32, count int, cols int) Call {
-	return newCall("add_row_parts", 256, buffer(reads|writes, a), buffer(reads|writes, b), buffer(reads|writes, c), buffer(reads, parts), integer(count), integer(cols))
+	return newCall("add_row_parts", 1024, buffer(reads|writes, a), buffer(reads|writes, b), buffer(reads|writes, c), buffer(reads, parts), integer(count), integer(cols))
 }
 
 // LayerNorm calls layer_norm of norm.cu.
@@ -236,24 +237,24 @@ func ScatterRows(dst device.Mat, cols int, dstRows int, src device.Mat, rows int
 	return newCall("scatter_rows", 256, strided(reads|writes, Of(dst)), integer(cols), integer(dstRows), strided(reads, Of(src)), integer(rows), buffer(reads, index), buffer(writes, bad))
 }
 
+// SmallProduct calls small_product of small.cu.
+func SmallProduct(c device.Mat, adds bool, aSums device.F32, a device.Mat, transA bool, b device.Mat, transB bool, bias device.F32, factor device.Mat, rows int, cols int, inner int) Call {
+	return newCall("small_product", 256, strided(reads|writes, Of(c)), boolean(adds), buffer(reads|writes, aSums), strided(reads, Of(a)), boolean(transA), strided(reads, Of(b)), boolean(transB), buffer(reads, bias), strided(reads, Of(factor)), integer(rows), integer(cols), integer(inner))
+}
+
 // EncodeTime calls encode_time of time.cu.
-func EncodeTime(dst device.Mat, times device.I64, count int, periods device.F64, phases device.F32, logScale float32) Call {
-	return newCall("encode_time", 128, strided(writes, Of(dst)), buffer(reads, times), integer(count), buffer(reads, periods), buffer(reads, phases), single(logScale))
+func EncodeTime(dst device.Mat, rows int, times device.I64, count int, periods device.F64, phases device.F32, logScale float32) Call {
+	return newCall("encode_time", 256, strided(writes, Of(dst)), integer(rows), buffer(reads, times), integer(count), buffer(reads, periods), buffer(reads, phases), single(logScale))
 }
 
 // EncodeTimeBackward calls encode_time_backward of time.cu.
-func EncodeTimeBackward(dphases device.F32, dy device.Mat, rows int, times device.I64, periods device.F64, phases device.F32) Call {
-	return newCall("encode_time_backward", 128, buffer(reads|writes, dphases), strided(reads, Of(dy)), integer(rows), buffer(reads, times), buffer(reads, periods), buffer(reads, phases))
+func EncodeTimeBackward(parts device.F64, dy device.Mat, rows int, lanes int, times device.I64, periods device.F64, phases device.F32) Call {
+	return newCall("encode_time_backward", 256, buffer(writes, parts), strided(reads, Of(dy)), integer(rows), integer(lanes), buffer(reads, times), buffer(reads, periods), buffer(reads, phases))
 }
 
-// ToFixed calls to_fixed of update.cu.
-func ToFixed(acc device.I64, x device.F32, n int, limit float32, bad device.I64) Call {
-	return newCall("to_fixed", 256, buffer(reads|writes, acc), buffer(reads, x), integer(n), single(limit), buffer(reads|writes, bad))
-}
-
-// FromFixed calls from_fixed of update.cu.
-func FromFixed(x device.F32, acc device.I64, n int, divisor float64) Call {
-	return newCall("from_fixed", 256, buffer(writes, x), buffer(reads, acc), integer(n), double(divisor))
+// ToWords calls to_words of update.cu.
+func ToWords(acc device.I8, bytes int, first bool, x device.F32, n int, limit float32, exponents device.I8, fraction int, seen device.I8, bad device.I64) Call {
+	return newCall("to_words", 256, buffer(reads|writes, acc), integer(bytes), boolean(first), buffer(reads, x), integer(n), single(limit), buffer(reads, exponents), integer(fraction), buffer(reads|writes, seen), buffer(reads|writes, bad))
 }
 
 // RaiseExponents calls raise_exponents of update.cu.
@@ -261,24 +262,9 @@ func RaiseExponents(exponents device.I8, x device.F32, n int) Call {
 	return newCall("raise_exponents", 256, buffer(reads|writes, exponents), buffer(reads, x), integer(n))
 }
 
-// ToBlocks16 calls to_blocks16 of update.cu.
-func ToBlocks16(acc device.I16, x device.F32, n int, exponents device.I8, fraction int, bad device.I64) Call {
-	return newCall("to_blocks16", 256, buffer(reads|writes, acc), buffer(reads, x), integer(n), buffer(reads, exponents), integer(fraction), buffer(reads|writes, bad))
-}
-
-// ToBlocks32 calls to_blocks32 of update.cu.
-func ToBlocks32(acc device.I32, x device.F32, n int, exponents device.I8, fraction int, bad device.I64) Call {
-	return newCall("to_blocks32", 256, buffer(reads|writes, acc), buffer(reads, x), integer(n), buffer(reads, exponents), integer(fraction), buffer(reads|writes, bad))
-}
-
-// FromBlocks16 calls from_blocks16 of update.cu.
-func FromBlocks16(x device.F32, acc device.I16, n int, exponents device.I8, fraction int, divisor float64) Call {
-	return newCall("from_blocks16", 256, buffer(writes, x), buffer(reads, acc), integer(n), buffer(reads, exponents), integer(fraction), double(divisor))
-}
-
-// FromBlocks32 calls from_blocks32 of update.cu.
-func FromBlocks32(x device.F32, acc device.I32, n int, exponents device.I8, fraction int, divisor float64) Call {
-	return newCall("from_blocks32", 256, buffer(writes, x), buffer(reads, acc), integer(n), buffer(reads, exponents), integer(fraction), double(divisor))
+// FromWords calls from_words of update.cu.
+func FromWords(x device.F32, acc device.I8, bytes int, n int, exponents device.I8, fraction int, divisor float64) Call {
+	return newCall("from_words", 256, buffer(writes, x), buffer(reads, acc), integer(bytes), integer(n), buffer(reads, exponents), integer(fraction), double(divisor))
 }
 
 // SquaredNorm calls squared_norm of update.cu.
