@@ -104,18 +104,9 @@ func (o op) queueLibraryProduct(p *product) bool {
 	class := shape.Class()
 	use := o.l.dev.beginUse(code{shape: class, accumulates: p.beta != 0})
 	defer o.l.dev.endUse(use)
-	plan := o.planFor(class)
-	isDeclined := plan == nil
-	if plan != nil {
-		o.queueWork(func() error {
-			err := p.runPlan(plan, shape, o.l)
-			if isDeclined = errors.Is(err, blaslt.ErrUnfit); isDeclined {
-				return nil
-			}
-			return err
-		})
-	}
-	if isDeclined {
+	// The library refuses a class's algorithm for some shapes, such as that for sums of 1,024 terms
+	// on 1,008. These get their own.
+	if !o.queuePlanned(p, class, shape) && !o.queuePlanned(p, shape, shape) {
 		if o.OK() {
 			o.l.dev.declined.countProduct(shape)
 		}
@@ -123,6 +114,24 @@ func (o op) queueLibraryProduct(p *product) bool {
 	}
 	o.reportLaunch(p.withCounts(kernel.Call{Name: "cuBLASLt"}))
 	return true
+}
+
+// queuePlanned queues a product of a shape with the algorithm for another one, unless there is none
+// or the library refuses it.
+func (o op) queuePlanned(p *product, planned, shape blaslt.Shape) bool {
+	plan := o.planFor(planned)
+	if plan == nil {
+		return false
+	}
+	fits := true
+	o.queueWork(func() error {
+		err := p.runPlan(plan, shape, o.l)
+		if planned != shape && errors.Is(err, blaslt.ErrUnfit) {
+			fits, err = false, nil
+		}
+		return err
+	})
+	return fits
 }
 
 // runPlan needs a current context.

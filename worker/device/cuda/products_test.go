@@ -146,8 +146,16 @@ func TestFewPlans(t *testing.T) {
 			t.Fatalf("the sum of %d ones is %v; error %v", tokens, got[3], c.l.Sync())
 		}
 	}
-	if n := len(c.l.plans); n > 2*16 {
-		t.Errorf("%d plans", n)
+	classes := 0
+	for shape := range c.l.plans {
+		if shape == shape.Class() {
+			classes++
+		}
+	}
+	refused := len(c.l.plans) - classes
+	t.Logf("%d plans for classes, and %d for shapes that these do not fit", classes, refused)
+	if classes > 2*16 || (isEmulated(t) && refused != 1) {
+		t.Error("want at most 32, and on the emulated device 1")
 	}
 }
 
