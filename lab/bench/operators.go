@@ -14,8 +14,8 @@ import (
 const timedSteps = 3
 
 // timeOperators splits the CPU time of a step, or the wall-clock time on a GPU, among its
-// operators, which a GPU times with its own events, and measures the step's matrix products alone. Timing operators costs time, so the
-// steps are not those that timeSteps measures.
+// operators, which a GPU times with its own events, and measures the step's matrix products alone.
+// Timing operators costs time, so the steps are not those that timeSteps measures.
 func (w *workload) timeOperators(ctx context.Context, r *StepReport) error {
 	defer w.dev.Record(timed.Nothing)
 	w.dev.Record(timed.Costs)

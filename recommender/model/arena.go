@@ -85,8 +85,8 @@ func reserveAll(a *arena, list []transfer) {
 	}
 }
 
-// mostJoined is the size up to which neighbouring buffers go to a GPU in one copy. Each copy costs the
-// host as much as moving that many bytes.
+// mostJoined is the size up to which neighbouring buffers go to a GPU in one copy. Each copy costs
+// the host as much as moving that many bytes.
 const mostJoined = 32 << 10
 
 // uploadAll fills buffers that reserveAll has taken from this arena.

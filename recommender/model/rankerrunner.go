@@ -35,8 +35,8 @@ type RankerRunner struct {
 	curves     device.Curves // the projection of the ramps; nil if the lane has no such operator
 }
 
-// NewRunner reserves the memory of fixed size. On a GPU it sets the lane's precision to the job's. A
-// CPU computes a ranker in float32 in any job.
+// NewRunner reserves the memory of fixed size. On a GPU it sets the lane's precision to the job's.
+// A CPU computes a ranker in float32 in any job.
 func (m *Ranker) NewRunner(dev device.Device, lane device.Lane, c *RankerCatalogue) (*RankerRunner, error) {
 	narrow, err := findNarrow(m.precision, dev, lane)
 	if err != nil {

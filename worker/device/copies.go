@@ -8,8 +8,8 @@ import "unsafe"
 type CopyQueuer interface {
 	QueueUpload(dst uintptr, src unsafe.Pointer, bytes int)
 	QueueDownload(dst unsafe.Pointer, src uintptr, bytes int)
-	// Mark returns a function that waits for the work that is queued so far, and not for later work.
-	// It counts as a use of the lane, which keeps an error.
+	// Mark returns a function that waits for the work that is queued so far, and not for later
+	// work. It counts as a use of the lane, which keeps an error.
 	Mark() (wait func())
 }
 

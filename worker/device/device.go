@@ -264,8 +264,8 @@ type AllAction struct {
 	// HostPositive is Positive on the host. If it is nil, a GPU waits for the lane to read
 	// Positive.
 	HostPositive []int32
-	// DLogTau is empty, or one element to which DenseAllAction adds its new out[1]. If IsClamped, the
-	// temperature is at its minimum, and a positive number, which would lower it, is not added.
+	// DLogTau is empty, or one element to which DenseAllAction adds its new out[1]. If IsClamped,
+	// the temperature is at its minimum, and a positive number, which would lower it, is not added.
 	DLogTau   F32
 	IsClamped bool
 }

@@ -15,9 +15,10 @@ import (
 // shardQueue lets a lane of a GPU compute all of its shards with one wait, at the end. If the host
 // waited for each shard, the GPU would be idle until the host had woken up and queued the next one.
 //
-// So the lane's counts are not cleared between shards, and the GPU copies them to the host behind each
-// shard, together with the loss. The differences tell afterwards which shards had elements that could
-// not be added. To name the tensor, such a shard is computed again, which gives the same gradient.
+// So the lane's counts are not cleared between shards, and the GPU copies them to the host behind
+// each shard, together with the loss. The differences tell afterwards which shards had elements
+// that could not be added. To name the tensor, such a shard is computed again, which gives the same
+// gradient.
 type shardQueue struct {
 	reports []int64 // for each shard: the counts, and the bits of the loss
 	free    func()

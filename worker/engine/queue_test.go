@@ -82,7 +82,8 @@ func TestQueuedShards(t *testing.T) {
 	}
 }
 
-// TestQueuedFaults: the error names the first shard and its first tensor, whatever the later ones have.
+// TestQueuedFaults: the error names the first shard and its first tensor, whatever the later ones
+// have.
 func TestQueuedFaults(t *testing.T) {
 	nan := float32(math.NaN())
 	for _, first := range []ringleader.Shard{0, 4, testShards - 2} {

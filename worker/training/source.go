@@ -68,13 +68,13 @@ type Reloader interface {
 	Reload()
 }
 
-// Queuer is implemented by Gradients that need not wait for their lane, so that a GPU has the work of
-// the next shard when it finishes one.
+// Queuer is implemented by Gradients that need not wait for their lane, so that a GPU has the work
+// of the next shard when it finishes one.
 type Queuer interface {
 	// Reload precedes the gradients of a step.
 	Reloader
-	// QueueGradient is Gradient, except that the lane's operators may still run when it returns, and
-	// that only the lane's Sync reports their errors. It returns no *JobError.
+	// QueueGradient is Gradient, except that the lane's operators may still run when it returns,
+	// and that only the lane's Sync reports their errors. It returns no *JobError.
 	QueueGradient(ctx context.Context, step ringleader.Step, s ringleader.Shard, final Final) (Queued, error)
 }
 

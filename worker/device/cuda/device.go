@@ -24,6 +24,7 @@ type gpu struct {
 	ctx         cu.CUContext
 	modules     []cu.Module
 	kernels     map[string]cu.Function
+	hopper      *hopper      // nil unless the GPU runs the kernels in kernels/hopper
 	noBFloat16  error        // see BFloat16Missing
 	baseline    int64        // bytes in use when the device was opened
 	peak        atomic.Int64 // maximum of bytes in use since then

@@ -16,8 +16,8 @@ const (
 	markedTime      = time.Millisecond
 
 	// maxPending is the number of events that a lane may queue before it waits for the oldest one.
-	// This is more than a shard of the published model. Freeing memory waits for all queued work, and
-	// the driver blocks when about 1,000 launches are pending.
+	// This is more than a shard of the published model. Freeing memory waits for all queued work,
+	// and the driver blocks when about 1,000 launches are pending.
 	maxPending = 24
 )
 

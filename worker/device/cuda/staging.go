@@ -17,8 +17,8 @@ const (
 
 // staging is the pinned buffer of a lane, through which copies of other memory pass. So each copy
 // runs on the lane's own stream, beside those of other lanes. Uploads fill its parts in turn. They
-// wait only for the copies from the part that they begin again, which are usually those of an earlier
-// shard, so the GPU keeps its later work. All methods need a current context.
+// wait only for the copies from the part that they begin again, which are usually those of an
+// earlier shard, so the GPU keeps its later work. All methods need a current context.
 type staging struct {
 	memory   []byte
 	isPinned bool

@@ -112,6 +112,7 @@ CUresult CUDAAPI cuDeviceGetAttribute(int *value, CUdevice_attribute attribute, 
   case CU_DEVICE_ATTRIBUTE_COMPUTE_CAPABILITY_MINOR: return *value = configuration().minor, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_MULTIPROCESSOR_COUNT: return *value = 4, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_COMPUTE_MODE: return *value = configuration().exclusive ? CU_COMPUTEMODE_EXCLUSIVE_PROCESS : CU_COMPUTEMODE_DEFAULT, CUDA_SUCCESS;
+  case CU_DEVICE_ATTRIBUTE_CLUSTER_LAUNCH: return *value = 0, CUDA_SUCCESS; // so no kernel of ../kernels/hopper is loaded
   case CU_DEVICE_ATTRIBUTE_WARP_SIZE: return *value = 32, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_MAX_THREADS_PER_BLOCK: return *value = 1024, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_MAX_THREADS_PER_MULTIPROCESSOR: return *value = 2048, CUDA_SUCCESS;

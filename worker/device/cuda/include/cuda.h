@@ -5,6 +5,7 @@
 #include_next <cuda.h>
 #if CUDA_VERSION >= 13000
 #undef cuCtxCreate
+#undef cuEventElapsedTime
 #undef cuMemAdvise
 #undef cuMemPrefetchAsync
 #undef cuGraphGetEdges
@@ -17,6 +18,7 @@
 extern "C" {
 #endif
 CUresult CUDAAPI cuCtxCreate_v2(CUcontext *, unsigned int, CUdevice);
+CUresult CUDAAPI cuEventElapsedTime(float *, CUevent, CUevent);
 CUresult CUDAAPI cuMemAdvise(CUdeviceptr, size_t, CUmem_advise, CUdevice);
 CUresult CUDAAPI cuMemPrefetchAsync(CUdeviceptr, size_t, CUdevice, CUstream);
 CUresult CUDAAPI cuGraphGetEdges(CUgraph, CUgraphNode *, CUgraphNode *, size_t *);

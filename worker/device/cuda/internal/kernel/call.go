@@ -15,7 +15,9 @@ type Call struct {
 	Name    string
 	Threads int // of a block; at first the kernel's __launch_bounds__
 	Shared  int // bytes of dynamic shared memory
-	// Slots has 8 bytes for each parameter, of which the kernel reads the lower ones.
+	// Maps are the matrices of the first parameters, which the kernel gets as tensor maps.
+	Maps []device.Mat16
+	// Slots has 8 bytes for each other parameter, of which the kernel reads the lower ones.
 	Slots []uint64
 	// These are the counts of device.Launch.
 	Read, Written, Operations, Needed int
@@ -27,7 +29,7 @@ func (c Call) WithThreads(threads int) Call {
 	return c
 }
 
-// WithShared returns the call with dynamic shared memory: up to 48 KiB.
+// WithShared returns the call with dynamic shared memory: up to 48 KiB, except for HopperImages.
 func (c Call) WithShared(bytes int) Call {
 	c.Shared = bytes
 	return c
@@ -52,12 +54,13 @@ type argument struct {
 	slots  []uint64
 	bytes  int // of the memory at slots[0]
 	access access
+	maps   []device.Mat16
 }
 
 func newCall(name string, threads int, arguments ...argument) Call {
 	c := Call{Name: name, Threads: threads, Slots: make([]uint64, 0, 2*len(arguments))}
 	for _, a := range arguments {
-		c.Slots = append(c.Slots, a.slots...)
+		c.Slots, c.Maps = append(c.Slots, a.slots...), append(c.Maps, a.maps...)
 		if a.access&reads != 0 {
 			c.Read += a.bytes
 		}
@@ -69,11 +72,15 @@ func newCall(name string, threads int, arguments ...argument) Call {
 }
 
 func buffer[T device.Number](a access, b device.Buf[T]) argument {
-	return argument{[]uint64{uint64(b.Addr)}, b.Bytes(), a}
+	return argument{slots: []uint64{uint64(b.Addr)}, bytes: b.Bytes(), access: a}
 }
 
 func strided(a access, m Matrix) argument {
-	return argument{[]uint64{uint64(m.Addr), uint64(m.Stride)}, m.Bytes(), a}
+	return argument{slots: []uint64{uint64(m.Addr), uint64(m.Stride)}, bytes: m.Bytes(), access: a}
+}
+
+func mapped(m device.Mat16) argument {
+	return argument{maps: []device.Mat16{m}, bytes: m.Data.Bytes(), access: reads}
 }
 
 func integer[T int | uint32 | uint64](n T) argument { return argument{slots: []uint64{uint64(n)}} }

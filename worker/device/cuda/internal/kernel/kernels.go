@@ -22,6 +22,12 @@ var Images = map[string][]string{
 	"words":     {"add_words"},
 }
 
+// HopperImages is Images for kernels/hopper.
+var HopperImages = map[string][]string{
+	"fusedgelu": {"fused_gelu", "fused_gelu_backward"},
+	"fusedloss": {"fused_loss_pack", "fused_loss_rows", "fused_loss_columns", "fused_loss_weights", "fused_loss_users", "fused_loss_items"},
+}
+
 // AttentionLse calls attention_lse of attention.cu.
 func AttentionLse(lse device.F32, qkv device.Mat, segments device.I32, count int, tokens int, width int, heads int, mutual bool, bf16 bool) Call {
 	return newCall("attention_lse", 256, buffer(writes, lse), strided(reads, Of(qkv)), buffer(reads, segments), integer(count), integer(tokens), integer(width), integer(heads), boolean(mutual), boolean(bf16))
@@ -300,4 +306,44 @@ func Momentum(p device.F32, m device.F32, g device.F32, n int, lr float32, scale
 // AddWords calls add_words of words.cu.
 func AddWords(dst device.I8, src device.I8, n int, bytes int) Call {
 	return newCall("add_words", 256, buffer(reads|writes, dst), buffer(reads, src), integer(n), integer(bytes))
+}
+
+// FusedGelu calls fused_gelu of fusedgelu.cu.
+func FusedGelu(x device.Mat16, w device.Mat16, y device.Mat16, slope device.Mat16, bias device.Mat16, rows int, cols int, inner int, key device.Dropout) Call {
+	return newCall("fused_gelu", 640, mapped(x), mapped(w), buffer(writes, y.Data), buffer(writes, slope.Data), buffer(reads, bias.Data), integer(rows), integer(cols), integer(inner), dropout(key))
+}
+
+// FusedGeluBackward calls fused_gelu_backward of fusedgelu.cu.
+func FusedGeluBackward(dy device.Mat16, w device.Mat16, dx device.Mat16, parts device.F32, slope device.Mat16, rows int, cols int, inner int) Call {
+	return newCall("fused_gelu_backward", 640, mapped(dy), mapped(w), buffer(writes, dx.Data), buffer(writes, parts), buffer(reads, slope.Data), integer(rows), integer(cols), integer(inner))
+}
+
+// FusedLossPack calls fused_loss_pack of fusedloss.cu.
+func FusedLossPack(to device.Mat16, src device.Mat, index device.I32, dim int) Call {
+	return newCall("fused_loss_pack", 256, buffer(writes, to.Data), strided(reads, Of(src)), buffer(reads, index), integer(dim))
+}
+
+// FusedLossRows calls fused_loss_rows of fusedloss.cu.
+func FusedLossRows(mean device.F32, pull device.F32, softmaxes device.F32, loss device.F64, tasks device.I32, u device.Mat16, v device.Mat16, rows device.I32, poolBias device.F32, posBias device.F32, mask device.U32, pool int, firstPositive int, positives int, beta float32) Call {
+	return newCall("fused_loss_rows", 384, buffer(writes, mean), buffer(writes, pull), buffer(writes, softmaxes), buffer(writes, loss), buffer(reads, tasks), buffer(reads, u.Data), buffer(reads, v.Data), buffer(reads, rows), buffer(reads, poolBias), buffer(reads, posBias), buffer(reads, mask), integer(pool), integer(firstPositive), integer(positives), single(beta))
+}
+
+// FusedLossColumns calls fused_loss_columns of fusedloss.cu.
+func FusedLossColumns(dv device.F32, tasks device.I32, u device.Mat16, v device.Mat16, rows device.I32, softmaxes device.F32, poolBias device.F32, posBias device.F32, mask device.U32, pool int, firstPositive int, positives int, beta float32) Call {
+	return newCall("fused_loss_columns", 384, buffer(writes, dv), buffer(reads, tasks), buffer(reads, u.Data), buffer(reads, v.Data), buffer(reads, rows), buffer(reads, softmaxes), buffer(reads, poolBias), buffer(reads, posBias), buffer(reads, mask), integer(pool), integer(firstPositive), integer(positives), single(beta))
+}
+
+// FusedLossWeights calls fused_loss_weights of fusedloss.cu.
+func FusedLossWeights(rows device.I32, weight device.F32, token device.I32, count int) Call {
+	return newCall("fused_loss_weights", 256, buffer(reads|writes, rows), buffer(reads, weight), buffer(reads, token), integer(count))
+}
+
+// FusedLossUsers calls fused_loss_users of fusedloss.cu.
+func FusedLossUsers(dusers device.Mat, tau device.F64, mean device.F32, pull device.F32, softmaxes device.F32, users device.Mat, token device.I32, rows int, dim int, beta float32) Call {
+	return newCall("fused_loss_users", 128, strided(writes, Of(dusers)), buffer(writes, tau), buffer(reads, mean), buffer(reads, pull), buffer(reads, softmaxes), strided(reads, Of(users)), buffer(reads, token), integer(rows), integer(dim), single(beta))
+}
+
+// FusedLossItems calls fused_loss_items of fusedloss.cu.
+func FusedLossItems(ditems device.Mat, dv device.F32, starts device.I32, list device.I32, pool int, parts int, partRows int, dim int) Call {
+	return newCall("fused_loss_items", 64, strided(writes, Of(ditems)), buffer(reads, dv), buffer(reads, starts), buffer(reads, list), integer(pool), integer(parts), integer(partRows), integer(dim))
 }
