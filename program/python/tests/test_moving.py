@@ -193,6 +193,11 @@ def loss(model, batch, step):
     CALLS.append(step)
     if step == 3 and len(CALLS) == 1:
         raise RuntimeError("cuDNN error")
+    if step == 4 and not hasattr(model, "has_table"):
+        model.has_table = True
+        model.table = torch.ones(3) * WEIGHTS
+    if step == 4:
+        y = y * model.table
     return (y * WEIGHTS if step == 2 else y).square().sum()
 """
 
@@ -259,6 +264,11 @@ def test_only_shards_with_strays_meet_a_mode(
         assert bare.compute(2) == (*stray[:2], 2)
     [note] = [notice["note"] for notice in bare.told if "note" in notice]
     assert "computed twice" in note
+
+
+def test_a_repetition_forgets_a_half_built_cache(monkeypatch: pytest.MonkeyPatch) -> None:
+    released = Shards(monkeypatch, "").compute(4)
+    assert Shards(monkeypatch, "gpu_default").compute(4) == (*released[:2], 2)
 
 
 def test_a_repetition_hides_no_other_error(monkeypatch: pytest.MonkeyPatch) -> None:

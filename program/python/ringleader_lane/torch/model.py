@@ -204,6 +204,7 @@ class TorchModel:
         """
         if self.device == CPU or Corrections.applied & {GPU_DEFAULT, CPU_TENSORS} != {GPU_DEFAULT}:
             return call()
+        attributes = [(vars(layer), vars(layer).copy()) for layer in self.network.modules()]
         try:
             with replace_attributes(self, is_bare=True):
                 return call()
@@ -212,6 +213,9 @@ class TorchModel:
                 raise
             traceback.clear_frames(error.__traceback__)  # they hold the activations
             failure, self.has_moved = error, False
+        for own, saved in attributes:  # a cache may have recorded a growth that then failed
+            own.clear()
+            own.update(saved)
         result = repeat()
         if not self.has_moved:
             raise failure  # a fault that may pass, after which only a new process is trusted

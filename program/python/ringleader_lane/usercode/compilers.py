@@ -23,14 +23,15 @@ def record_artifact(name: str) -> None:
 
 
 def watch_extensions() -> None:
-    """Records the extensions that a library loads by their paths, wherever it has built them.
+    """Records the extensions that a compiler loads, wherever it has built them.
 
     Python adds most of them to sys.modules, where they look like imported packages.
     """
     create_module = ExtensionFileLoader.create_module
 
     def record_and_create(loader: ExtensionFileLoader, spec: ModuleSpec) -> ModuleType:
-        if find_caller(2).may_compile():  # of module_from_spec; in an import that is importlib
+        # The caller of module_from_spec is importlib in an import, which a compiler may trace.
+        if find_caller(2).may_compile() and is_called_by_compiler():
             artifacts.add(os.path.abspath(loader.path))
         return create_module(loader, spec)
 
