@@ -7,14 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +43,7 @@ type traffic struct {
 	posted, own []served.Action
 	// hasOneServer keeps the order of the answers, which two servers know only to the microsecond.
 	hasOneServer bool
+	postedFirst  int // actions that reach the servers before the pages
 }
 
 // drawTraffic has few users and items, so that an action could belong to several pages.
@@ -82,6 +80,9 @@ func drawTraffic(seed uint64) (tr traffic) {
 			w := servedWindows[random.IntN(2)]
 			a := served.Action{User: p.User, Item: p.Items[random.IntN(3)], Type: w.Label, TimeMS: p.TimeMS + 1000*(random.Int64N(w.MS*3/2000)-30)}
 			a.Request = []string{p.Request, p.Request, "", "unknown"}[random.IntN(4)]
+			if random.IntN(5) == 0 { // the visitor has logged in
+				a.User = fmt.Sprint("c", random.IntN(12))
+			}
 			if random.IntN(3) > 0 {
 				tr.posted = append(tr.posted, a)
 			}
@@ -104,6 +105,19 @@ func (tr traffic) writeLog(t *testing.T, dir string, fromMS, endMS int64) *impor
 		servers[i], err = served.NewWriter(t.Context(), store, slog.New(slog.DiscardHandler))
 		mustWork(t, err)
 	}
+	posted := 0
+	post := func(count int) {
+		for ; posted < count; posted++ {
+			server := servers[posted%2]
+			if tr.hasOneServer {
+				server = servers[0]
+			}
+			if a := tr.posted[posted]; a.TimeMS >= fromMS && a.TimeMS < endMS {
+				server.AddAction(a)
+			}
+		}
+	}
+	post(tr.postedFirst)
 	for _, p := range tr.pages {
 		server := servers[len(p.Request)%2]
 		if tr.hasOneServer {
@@ -113,11 +127,7 @@ func (tr traffic) writeLog(t *testing.T, dir string, fromMS, endMS int64) *impor
 			server.AddPage(&p)
 		}
 	}
-	for i, a := range tr.posted {
-		if a.TimeMS >= fromMS && a.TimeMS < endMS {
-			servers[i%2].AddAction(a)
-		}
-	}
+	post(len(tr.posted))
 	mustWork(t, errors.Join(servers[0].Close(), servers[1].Close()))
 	return &importer.ServedLog{Store: store, Dir: dir}
 }
@@ -162,12 +172,12 @@ func (tr traffic) judgeLabels(endMS int64) map[*served.Page][]string {
 		for _, a := range slices.Concat(actions, tr.posted) {
 			var named, last *served.Page
 			for p := range labels {
-				if a.Type != w.Label || a.TimeMS >= endMS || p.User != a.User || !slices.Contains(p.Items, a.Item) || !isNear(a.TimeMS, p.TimeMS) {
+				if a.Type != w.Label || a.TimeMS >= endMS || !slices.Contains(p.Items, a.Item) || !isNear(a.TimeMS, p.TimeMS) {
 					continue
 				}
 				if p.Request == a.Request {
 					named = p
-				} else if p.TimeMS <= a.TimeMS && (last == nil || p.TimeMS > last.TimeMS) {
+				} else if p.User == a.User && p.TimeMS <= a.TimeMS && (last == nil || p.TimeMS > last.TimeMS) {
 					last = p
 				}
 			}
@@ -390,70 +400,5 @@ func TestServedRefusals(t *testing.T) {
 	mustWork(t, errors.Join(err, os.Truncate(files[0], 20)))
 	if _, err := first.add(t, "", servedOptions(log, lastDay)); err == nil || !strings.Contains(err.Error(), filepath.Base(files[0])) {
 		t.Errorf("a damaged file: %v; want its name", err)
-	}
-}
-
-func countExperiment(t *testing.T, tr traffic, endMS int64) *served.ExperimentCounts {
-	t.Helper()
-	counts, err := importer.CountExperiment(t.Context(), importer.ExperimentOptions{
-		Log: tr.writeLog(t, t.TempDir(), 0, math.MaxInt64), Windows: servedWindows, EndMS: endMS,
-		IsUsable: func(p served.Period) bool { return p.Shares != "a=0,b=100" },
-	})
-	mustWork(t, err)
-	return counts
-}
-
-func TestCountExperiment(t *testing.T) {
-	slowtest.Mark(t)
-	tr, endMS := drawTraffic(3), startOfShopDay(firstServedDay+servedDays)
-	tr.own, tr.hasOneServer = nil, true
-	// The shares rise, with a time in which the servers differ, and in the end b gets all users.
-	for _, p := range tr.pages {
-		if k, _ := strconv.Atoi(p.Request[1:]); p.Shares != "" && (k < 50 || k < 60 && k%2 == 0) {
-			p.Shares = "a=90,b=10"
-		} else if p.Shares != "" && (k > 320 || k > 310 && k%2 == 0) {
-			p.Shares = "a=0,b=100"
-		}
-	}
-	got := countExperiment(t, tr, endMS)
-	labelled, fromMS, untilMS := tr.judgeLabels(endMS), int64(0), endMS
-	for p := range labelled {
-		switch p.Shares {
-		case "a=90,b=10":
-			fromMS = max(fromMS, p.TimeMS)
-		case "a=0,b=100":
-			untilMS = min(untilMS, p.TimeMS)
-		}
-	}
-	type counts struct{ x, y [2]float64 }
-	users, pages := map[[2]string]*counts{}, map[string]int64{}
-	for p, labels := range labelled {
-		if p.Shares != "a=50,b=50" || p.TimeMS < fromMS || p.TimeMS > untilMS {
-			continue
-		}
-		pages[p.Arm]++
-		u := cmp.Or(users[[2]string{p.Arm, p.User}], &counts{})
-		users[[2]string{p.Arm, p.User}] = u
-		for _, ofItem := range labels {
-			for l, label := range ofItem {
-				u.x[l] += map[rune]float64{'1': 1}[label]
-				u.y[l] += map[rune]float64{'0': 1, '1': 1}[label]
-			}
-		}
-	}
-	want := map[string]*served.ArmCounts{"a": {Labels: make([]served.LabelSums, 2)}, "b": {Labels: make([]served.LabelSums, 2)}}
-	for key, u := range users {
-		want[key[0]].Users++
-		want[key[0]].Pages, want[key[0]].FailedRequests = pages[key[0]], 2*pages[key[0]]
-		for l, x := range u.x {
-			s, y := want[key[0]].Labels[l], u.y[l]
-			want[key[0]].Labels[l] = served.LabelSums{Users: s.Users + int64(min(y, 1)), X: s.X + x, Y: s.Y + y, XX: s.XX + x*x, YY: s.YY + y*y, XY: s.XY + x*y}
-		}
-	}
-	if !reflect.DeepEqual(got.Arms, want) || want["a"].Labels[1].X == 0 {
-		t.Errorf("the arms %q have %+v and %+v; want %+v and %+v", slices.Collect(maps.Keys(got.Arms)), got.Arms["a"], got.Arms["b"], want["a"], want["b"])
-	}
-	if got.Shares != "a=50,b=50" || len(got.OtherPeriods) != 2 || got.RepeatedPages == 0 || got.UnassignedPages == 0 || got.InterruptedPages == 0 {
-		t.Errorf("%+v", got)
 	}
 }

@@ -47,7 +47,7 @@ func CountExperiment(ctx context.Context, o ExperimentOptions) (_ *served.Experi
 		return nil, err
 	}
 	c := &experimentCounter{db: db, o: o}
-	for _, step := range []func(context.Context) error{c.chooseExperiment, c.choosePeriod, c.findEnd, c.countLeftOut, c.countArms} {
+	for _, step := range []func(context.Context) error{c.chooseExperiment, c.choosePeriod, c.findEnd, c.countLeftOut, c.countPages, c.countUsers} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -137,42 +137,13 @@ func (c *experimentCounter) countLeftOut(ctx context.Context) error {
 	return c.db.queryRow(ctx, query, &c.UnassignedPages, &c.RepeatedPages, &c.LostRows, &c.Rows)
 }
 
-func (c *experimentCounter) countArms(ctx context.Context) error {
-	known, err := c.db.queryTexts(ctx, "SELECT DISTINCT kind FROM acted ORDER BY kind")
-	if err != nil {
-		return err
-	}
-	var types [][]string
-	var ofUser, ofArm string
-	var arm string
-	row := served.ArmCounts{Labels: make([]served.LabelSums, len(c.o.Windows))}
-	to := []any{&arm, &row.Users}
-	for l, w := range c.o.Windows {
-		found, _ := findTypes(w, len(c.o.Windows), known) // nobody may have bought anything yet
-		types = append(types, found)
-		ofUser += fmt.Sprintf(", CAST(count(*) FILTER (a.t <= %[2]d AND x.l & %[3]d <> 0) AS DOUBLE) AS x%[1]d, CAST(count(*) FILTER (a.t <= %[2]d) AS DOUBLE) AS y%[1]d",
-			l, c.EndMS-w.MS, 1<<l)
-		ofArm += fmt.Sprintf(", count(*) FILTER (y%[1]d > 0), sum(x%[1]d), sum(y%[1]d), sum(x%[1]d * x%[1]d), sum(y%[1]d * y%[1]d), sum(x%[1]d * y%[1]d)", l)
-		s := &row.Labels[l]
-		to = append(to, &s.Users, &s.X, &s.Y, &s.XX, &s.YY, &s.XY)
-	}
-	if err := c.db.labelPages(ctx, c.o.Windows, types); err != nil {
-		return err
-	}
+func (c *experimentCounter) countPages(ctx context.Context) error {
 	c.Arms = map[string]*served.ArmCounts{}
-	query := fmt.Sprintf("SELECT arm, count(*)%s FROM (SELECT a.arm, a.u%s FROM %s WHERE %s AND a.shares = %s AND a.%s GROUP BY a.arm, a.u) GROUP BY arm",
-		ofArm, ofUser, labelledSQL, c.assignedSQL(), quoteText(c.Shares), c.periodSQL())
-	err = c.db.queryRows(ctx, query, to, func() error {
-		c.Arms[arm] = &served.ArmCounts{Users: row.Users, Labels: slices.Clone(row.Labels)}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	query = fmt.Sprintf("SELECT arm, count(*), CAST(sum(failed_requests) AS BIGINT) FROM answers a WHERE %s AND shares = %s AND %s GROUP BY arm",
-		c.assignedSQL(), quoteText(c.Shares), c.periodSQL())
-	return c.db.queryRows(ctx, query, []any{&arm, &row.Pages, &row.FailedRequests}, func() error {
-		c.Arms[arm].Pages, c.Arms[arm].FailedRequests = row.Pages, row.FailedRequests
+	var arm string
+	var pages, failed int64
+	query := "SELECT arm, count(*), CAST(sum(failed_requests) AS BIGINT) FROM answers a WHERE " + c.memberSQL() + " GROUP BY arm"
+	return c.db.queryRows(ctx, query, []any{&arm, &pages, &failed}, func() error {
+		c.Arms[arm] = &served.ArmCounts{Pages: pages, FailedRequests: failed, Labels: make([][]served.UserGroup, len(c.o.Windows))}
 		return nil
 	})
 }

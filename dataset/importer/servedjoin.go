@@ -27,6 +27,7 @@ import (
 //	page_rows   the rows of the files of pages, with a hash of the file's name
 //	answers     a row for each answer, whose rowid is the number of its page
 //	acted       (u, i, t, kind, request, is_posted)
+//	owned       acted with the owner: the user of the page that the action names, or else its own
 //	labelled    (page, i, l) with the bits of the labels that an item of a page has
 
 // ServedLog is an open served log.
@@ -186,30 +187,40 @@ func findTypes(w served.Window, labels int, known []string) (types []string, unk
 	return types, unknown
 }
 
-// labelPages creates the table labelled. types has the action types of each window.
+// quoteTexts returns the list within the parentheses of IN.
+func quoteTexts(texts []string) string {
+	var quoted []string
+	for _, text := range texts {
+		quoted = append(quoted, quoteText(text))
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// labelPages creates owned and labelled. types has the action types of each window.
 //
 // An action labels one page within its window: the one that it names, or else the user's last one
-// with its item. The named page may also be later than the action, since clocks differ.
+// with its item. The named page may also be later than the action, since clocks differ. It may
+// be another user's if no other page has its id, because visitors log in between a page and a
+// purchase.
 func (db *database) labelPages(ctx context.Context, windows []served.Window, types [][]string) error {
 	statements := []string{
+		`CREATE TABLE owners AS SELECT request, any_value(u) AS u FROM answers SEMI JOIN acted USING (request)
+			WHERE NOT is_repeat GROUP BY request HAVING count(*) = 1`,
+		"CREATE VIEW owned AS SELECT x.*, coalesce(o.u, x.u) AS owner FROM acted x LEFT JOIN owners o USING (request)",
 		`CREATE TABLE chances AS SELECT * FROM (SELECT a.rowid AS page, a.u, a.t, a.request, ` + wholeNumberSQL("r.item") + ` AS i FROM ` + seenSQL + `)
-			SEMI JOIN acted USING (u, i)`,
+			SEMI JOIN (SELECT unnest([u, owner]) AS u, i FROM owned) USING (u, i)`,
 		"CREATE TABLE last_chances AS SELECT u, i, t, arg_max(page, request) AS page FROM chances GROUP BY u, i, t",
 		"CREATE TABLE label_bits(page BIGINT, i VARCHAR, l BIGINT)",
 	}
 	for l, w := range windows {
-		var quoted []string
-		for _, name := range types[l] {
-			quoted = append(quoted, quoteText(name))
-		}
 		// A posted action is in the shop's own log too, where it lacks its request and has another
 		// time.
 		statements = append(statements, fmt.Sprintf(`INSERT INTO label_bits
 			SELECT coalesce(named.page, CASE WHEN x.t - last.t < %[1]d THEN last.page END), x.i, %[2]d
-			FROM (FROM acted own WHERE kind IN (%[3]s) AND (is_posted OR NOT EXISTS (
+			FROM (FROM owned own WHERE kind IN (%[3]s) AND (is_posted OR NOT EXISTS (
 				FROM acted p WHERE p.is_posted AND p.u = own.u AND p.i = own.i AND p.kind = own.kind AND abs(p.t - own.t) < %[1]d))) x
-			LEFT JOIN chances named ON named.u = x.u AND named.i = x.i AND named.request = x.request AND abs(x.t - named.t) < %[1]d
-			ASOF LEFT JOIN last_chances last ON last.u = x.u AND last.i = x.i AND x.t >= last.t`, w.MS, 1<<l, strings.Join(quoted, ", ")))
+			LEFT JOIN chances named ON named.u = x.owner AND named.i = x.i AND named.request = x.request AND abs(x.t - named.t) < %[1]d
+			ASOF LEFT JOIN last_chances last ON last.u = x.u AND last.i = x.i AND x.t >= last.t`, w.MS, 1<<l, quoteTexts(types[l])))
 	}
 	return db.exec(ctx, append(statements,
 		"CREATE TABLE labelled AS SELECT page, i, bit_or(l) AS l FROM label_bits WHERE page IS NOT NULL GROUP BY page, i",

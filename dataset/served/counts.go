@@ -18,6 +18,9 @@ type ExperimentCounts struct {
 	OtherPeriods []Period // the longest stretch of all other shares
 	EndMS        int64    // windows have closed up to this time
 	Arms         map[string]*ArmCounts
+	// StrayActions has, for each window, the actions that users have posted after a login without
+	// naming a page. They count for the wrong arm, or for none.
+	StrayActions []int64
 
 	// These count in the period's time, whatever the experiment.
 	Rows, LostRows                 int64
@@ -26,15 +29,19 @@ type ExperimentCounts struct {
 
 // ArmCounts has the counts of an arm.
 type ArmCounts struct {
-	Users  int64       // with a page
-	Labels []LabelSums // by window
+	Users  int64         // with a page
+	Labels [][]UserGroup // by window
 
 	Pages, FailedRequests int64
 }
 
-// LabelSums has sums over the users with a page whose window has closed. Of such pages, a user has
-// seen y items, and x of them have got the label.
-type LabelSums struct {
-	Users            int64
-	X, Y, XX, YY, XY float64
+// UserGroup stands for users with equal counts of a label, who have a page whose window has closed.
+type UserGroup struct {
+	Users int64
+	// Actions are all that a user has posted from the first page on, also with items that no page
+	// has shown. EarlierActions are from before the experiment.
+	Actions, EarlierActions int64
+	// Of the pages whose window has closed, a user has seen Impressions items. Labelled of them
+	// have got the label.
+	Impressions, Labelled int64
 }

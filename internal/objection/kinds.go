@@ -90,6 +90,8 @@ const (
 	FailedRequests Kind = "failed-requests"
 	// LostRows: the servers have dropped a part of their log.
 	LostRows Kind = "lost-rows"
+	// SplitUsers: users get pages under one id, and act under another.
+	SplitUsers Kind = "split-users"
 )
 
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
@@ -97,7 +99,7 @@ const (
 var kinds = []Kind{
 	File, Variable, Disagreement, UnconfirmedSteps, ForkEpochs, RepeatedRows, OtherHost, OtherImport, PartialModel, ExposedBackup,
 
-	UnequalShares, FailedRequests, LostRows,
+	UnequalShares, FailedRequests, LostRows, SplitUsers,
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints, OuterAutocast,

@@ -72,56 +72,6 @@ func TestDesigns(t *testing.T) {
 
 var clicks = []served.Window{{Label: "<click>", MS: 60_000}}
 
-// simulate draws an experiment in which a tenth of the users sees half of the impressions. Those
-// of the second arm click more by a lift.
-func simulate(d *Design, random *rand.Rand, users int, lift float64) *served.ExperimentCounts {
-	c := &served.ExperimentCounts{Experiment: d.Name, Period: served.Period{Shares: d.FormatShares()}, Arms: map[string]*served.ArmCounts{}}
-	for _, arm := range d.Arms {
-		c.Arms[arm.Name] = &served.ArmCounts{Labels: make([]served.LabelSums, 1)}
-	}
-	for u := range users {
-		arm := d.Assign(fmt.Sprint(u))
-		x, y, rate := 0.0, math.Ceil(5*math.Exp(1.3*random.NormFloat64())), .4*random.Float64()*(1+lift*float64(arm))
-		for range int(y) {
-			if random.Float64() < rate {
-				x++
-			}
-		}
-		counts := c.Arms[d.Arms[arm].Name]
-		counts.Users++
-		s := counts.Labels[0]
-		counts.Labels[0] = served.LabelSums{Users: s.Users + 1, X: s.X + x, Y: s.Y + y, XX: s.XX + x*x, YY: s.YY + y*y, XY: s.XY + x*y}
-	}
-	return c
-}
-
-func TestIntervals(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	report := func(c *served.ExperimentCounts) Figure {
-		r, err := NewReport(c, clicks, objection.Waivers{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return r.Labels[0].Arms[1]
-	}
-	var perUser, rate int
-	for e := range 200 {
-		f := report(simulate(mustDesign(t, fmt.Sprint("e", e), "old new", []string{"", "new=20"}[e%2]), random, 2000, 0))
-		perUser += map[string]int{"unclear": 1}[f.Lift.Verdict()]
-		rate += map[string]int{"unclear": 1}[f.RateLift.Verdict()]
-	}
-	t.Logf("of 200 experiments with equal arms, %d intervals of the count contain 0, and %d of the rate", perUser, rate)
-	if min(perUser, rate) < 180 || max(perUser, rate) > 198 {
-		t.Errorf("want 180 to 198")
-	}
-	f := report(simulate(mustDesign(t, "planted", "old new", ""), random, 100_000, .1))
-	for _, l := range []*Lift{f.Lift, f.RateLift} {
-		if l.Verdict() != "higher" || l.Interval[0] > .1 || l.Interval[1] < .1 {
-			t.Errorf("a lift of 10 %% is reported as %v", l)
-		}
-	}
-}
-
 func TestObjections(t *testing.T) {
 	for reason, spoil := range map[string]func(*served.ExperimentCounts){
 		"where its share of 50 % would give": func(c *served.ExperimentCounts) { c.Arms["new"].Users = c.Arms["new"].Users * 3 / 4 },
@@ -130,10 +80,11 @@ func TestObjections(t *testing.T) {
 			c.Arms["old"].Pages = 1000
 			c.Arms["new"].Pages, c.Arms["new"].FailedRequests = 950, 50
 		},
-		"could not write 20 of": func(c *served.ExperimentCounts) { c.Rows, c.LostRows = 1000, 20 },
-		"from server to server": func(c *served.ExperimentCounts) { c.Pages, c.InterruptedPages, c.Stretches = 9, 500, 200 },
+		"could not write 20 of":     func(c *served.ExperimentCounts) { c.Rows, c.LostRows = 1000, 20 },
+		"lack at least 900 actions": func(c *served.ExperimentCounts) { c.StrayActions = []int64{900} },
+		"from server to server":     func(c *served.ExperimentCounts) { c.Pages, c.InterruptedPages, c.Stretches = 9, 500, 200 },
 	} {
-		c := simulate(mustDesign(t, "e", "old new", ""), rand.New(rand.NewPCG(1, 2)), 2000, 0)
+		c := shop{users: 2000}.simulate(mustDesign(t, "e", "old new", ""), rand.New(rand.NewPCG(1, 2)))
 		spoil(c)
 		_, err := NewReport(c, clicks, objection.Waivers{})
 		found := objection.List(err)

@@ -36,11 +36,14 @@ type ArmReport struct {
 	Users int64   `json:"users"`
 }
 
-// LabelReport has the figures of a label, from the pages whose window has closed.
+// LabelReport has the figures of a label, for the users with a page whose window has closed.
 type LabelReport struct {
 	Label  string   `json:"label"`
 	Window string   `json:"window"`
 	Arms   []Figure `json:"arms"`
+	Cap    int64    `json:"cap"` // the most actions of one user that count in a lift
+	// UsesEarlierActions says that the lifts are adjusted for actions before the experiment.
+	UsesEarlierActions bool `json:"uses_earlier_actions"`
 }
 
 // Figure has an arm's figures for a label.
@@ -48,19 +51,15 @@ type Figure struct {
 	Arm         string  `json:"arm"`
 	Users       int64   `json:"users"`
 	Impressions int64   `json:"impressions"`
-	Count       int64   `json:"count"` // of the impressions with the label
+	Labelled    int64   `json:"labelled"` // impressions with the label
+	Count       int64   `json:"count"`    // of all actions, also with items that were not shown
+	CappedCount int64   `json:"capped_count"`
 	PerUser     float64 `json:"per_user"`
 	Rate        float64 `json:"rate"`
-	// Lift and RateLift compare PerUser and Rate with the control. They are nil for the control,
-	// and if either arm has too few labels.
+	// Lift and RateLift compare PerUser and Rate with the control, after capping each user. They
+	// are nil for the control, and if either arm has too few labels.
 	Lift     *Lift `json:"lift,omitempty"`
 	RateLift *Lift `json:"rate_lift,omitempty"`
-}
-
-// Lift is a relative change, in which .01 is 1 %.
-type Lift struct {
-	Estimate float64    `json:"estimate"`
-	Interval [2]float64 `json:"interval_95"`
 }
 
 // CanCompare tells whether a period has users in the control and in another arm.
@@ -81,51 +80,42 @@ func NewReport(c *served.ExperimentCounts, windows []served.Window, waivers obje
 	}
 	counts := make([]served.ArmCounts, len(d.Arms))
 	for i, arm := range d.Arms {
-		if counts[i].Labels = make([]served.LabelSums, len(windows)); c.Arms[arm.Name] != nil {
+		if counts[i].Labels = make([][]served.UserGroup, len(windows)); c.Arms[arm.Name] != nil {
 			counts[i] = *c.Arms[arm.Name]
 		}
 		r.Arms = append(r.Arms, ArmReport{arm.Name, arm.Share, counts[i].Users})
 	}
 	for l, w := range windows {
-		label := LabelReport{Label: w.Label, Window: w.String()}
-		for i, arm := range d.Arms {
-			sums := counts[i].Labels[l]
-			f := Figure{Arm: arm.Name, Users: sums.Users, Impressions: int64(sums.Y), Count: int64(sums.X)}
-			f.PerUser, f.Rate = sums.X/float64(max(sums.Users, 1)), sums.X/max(sums.Y, 1)
-			if control := counts[0].Labels[l]; i > 0 {
-				f.Lift, f.RateLift = compareRatios(perUser(sums), perUser(control)), compareRatios(sums, control)
-			}
-			label.Arms = append(label.Arms, f)
+		var arms [][]served.UserGroup
+		for _, arm := range counts {
+			arms = append(arms, arm.Labels[l])
 		}
-		r.Labels = append(r.Labels, label)
+		r.Labels = append(r.Labels, reportLabel(d, w, arms))
 	}
-	r.Waived = slices.Concat(findMixedShares(c), r.findUnequalShares(), findFailures(d, counts), findLoss(c))
+	r.Waived = slices.Concat(findMixedShares(c), r.findUnequalShares(), findFailures(d, counts), findLoss(c), r.findSplitUsers(c))
 	return r, waivers.Check(r.Waived...)
 }
 
-// perUser returns the sums for a y of 1, so that their ratio is the count for each user.
-func perUser(s served.LabelSums) served.LabelSums {
-	s.Y, s.YY, s.XY = float64(s.Users), float64(s.Users), s.X
-	return s
-}
-
-// leastCount is the number of labels, and of users, below which an interval would be unreliable.
-const leastCount = 10
-
-// compareRatios returns the lift of one arm's ratio X/Y over another's. Users are the independent
-// units, so the delta method gives the variance of each ratio's logarithm from sums over users.
-func compareRatios(arm, control served.LabelSums) *Lift {
-	variance := 0.0
-	for _, s := range []served.LabelSums{arm, control} {
-		if s.X < leastCount || s.Users < leastCount {
-			return nil
+func reportLabel(d *Design, w served.Window, arms [][]served.UserGroup) LabelReport {
+	caps := findCaps(arms)
+	label := LabelReport{Label: w.Label, Window: w.String(), Cap: caps.actions}
+	for i, groups := range arms {
+		f := Figure{Arm: d.Arms[i].Name}
+		for _, g := range groups {
+			f.Users += g.Users
+			f.Count += g.Users * g.Actions
+			f.CappedCount += g.Users * min(g.Actions, caps.actions)
+			f.Impressions += g.Users * g.Impressions
+			f.Labelled += g.Users * g.Labelled
+			label.UsesEarlierActions = label.UsesEarlierActions || g.EarlierActions > 0
 		}
-		n := float64(s.Users)
-		variance += max(0, s.XX/(s.X*s.X)-2*s.XY/(s.X*s.Y)+s.YY/(s.Y*s.Y)) * n / (n - 1)
+		f.PerUser, f.Rate = float64(f.Count)/float64(max(f.Users, 1)), float64(f.Labelled)/float64(max(f.Impressions, 1))
+		if i > 0 {
+			f.Lift, f.RateLift = compareArms(caps.perUser, groups, arms[0]), compareArms(caps.perImpression, groups, arms[0])
+		}
+		label.Arms = append(label.Arms, f)
 	}
-	const z95 = 1.959964
-	ratio, spread := arm.X/arm.Y/(control.X/control.Y), math.Exp(z95*math.Sqrt(variance))
-	return &Lift{ratio - 1, [2]float64{ratio/spread - 1, ratio*spread - 1}}
+	return label
 }
 
 // falseAlarms bounds the share of sound experiments to which findUnequalShares objects.
@@ -197,6 +187,24 @@ func findLoss(c *served.ExperimentCounts) []objection.Objection {
 	return []objection.Objection{objection.LostRows.Object(
 		fmt.Sprintf("the servers could not write %d of the period's %d rows, so users, pages and labels are missing", c.LostRows, c.Rows+c.LostRows),
 		"choose a time without that fault with --from and --until; the column lost_rows of the pages shows when it ended")}
+}
+
+// findSplitUsers objects if more than one action in a hundred is known to be missing from its arm.
+// The arm whose pages are named more often would win.
+func (r *Report) findSplitUsers(c *served.ExperimentCounts) []objection.Objection {
+	for l, strays := range c.StrayActions {
+		var count int64
+		for _, f := range r.Labels[l].Arms {
+			count += f.Count
+		}
+		if 100*strays > count {
+			return []objection.Objection{objection.SplitUsers.Object(
+				fmt.Sprintf("users get pages under one id and act under another, as after a login, so the arms lack at least %d actions of %s that name no page, beside the %d that count",
+					strays, r.Labels[l].Label, count),
+				"post all of a user's actions under the id of her pages, or with the id of her last page as request, and choose the time since then with --from")}
+		}
+	}
+	return nil
 }
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04") }

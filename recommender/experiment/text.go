@@ -44,15 +44,22 @@ func (r *Report) ListNotes() (notes []string) {
 		add("The figures may be biased: %s.", o.Reason)
 	}
 	for _, l := range r.Labels {
-		var users, count int64
+		var users, count, capped int64
 		for _, f := range l.Arms {
 			users += f.Users
 			count += f.Count
+			capped += f.CappedCount
 		}
 		if users == 0 {
 			add("No window of %s has closed by %s UTC.", l.Window, formatTime(r.EndMS))
 		} else if count == 0 {
-			add("No impression has the label %s. Do the clients post actions of that type?", l.Label)
+			add("No user has an action with the label %s. Do the clients post actions of that type?", l.Label)
+		} else if capped < count {
+			add("The lift of %s counts at most %d actions of each user, so that a few busy users decide nothing. That leaves out %d of %d.",
+				l.Label, l.Cap, count-capped, count)
+		}
+		if l.UsesEarlierActions {
+			add("The lifts of %s are adjusted for what the users did before the experiment.", l.Label)
 		}
 	}
 	for _, p := range r.OtherPeriods {
@@ -80,7 +87,7 @@ func (r *Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(t, "experiment %s, %s\n", r.Experiment, r.DescribePeriod())
 	for _, l := range r.Labels {
-		fmt.Fprintf(t, "\n%s\tusers\tcount\tper user\trate\tlift of the rate\n", printable.Escape(l.Window))
+		fmt.Fprintf(t, "\n%s\tusers\tcount\tper user\trate per impression\tlift of the rate\n", printable.Escape(l.Window))
 		for _, f := range l.Arms {
 			fmt.Fprintf(t, "%s\t%d\t%d\t%.4g\t%.4g\t%s\n", f.Arm, f.Users, f.Count, f.PerUser, f.Rate, f.RateLift)
 		}

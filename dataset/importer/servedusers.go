@@ -1,0 +1,97 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/dataset/served"
+)
+
+// This file counts what each user of an experiment has done.
+
+// earlierMS is the time before an experiment in which its users' activity is counted.
+const earlierMS = 28 * dayMS
+
+// memberSQL is true for the answers a of the period.
+func (c *experimentCounter) memberSQL() string {
+	return fmt.Sprintf("%s AND a.shares = %s AND a.%s", c.assignedSQL(), quoteText(c.Shares), c.periodSQL())
+}
+
+// countUsers fills in the users and the labels of c.Arms.
+func (c *experimentCounter) countUsers(ctx context.Context) error {
+	known, err := c.db.queryTexts(ctx, "SELECT DISTINCT kind FROM acted ORDER BY kind")
+	if err != nil {
+		return err
+	}
+	var types [][]string
+	var columns string
+	for l, w := range c.o.Windows {
+		found, _ := findTypes(w, len(c.o.Windows), known) // nobody may have bought anything yet
+		types = append(types, found)
+		columns += fmt.Sprintf(", count(*) FILTER (a.t <= %[2]d AND x.l & %[3]d <> 0) AS labelled%[1]d, count(*) FILTER (a.t <= %[2]d) AS impressions%[1]d",
+			l, c.EndMS-w.MS, 1<<l)
+	}
+	if err := c.db.labelPages(ctx, c.o.Windows, types); err != nil {
+		return err
+	}
+	err = c.db.exec(ctx,
+		fmt.Sprintf("CREATE TABLE members AS SELECT a.arm, a.u, min(a.t) AS first_ms%s FROM %s WHERE %s GROUP BY a.arm, a.u", columns, labelledSQL, c.memberSQL()),
+		// A page that several other ids name has been shared or cached, and is no login.
+		"CREATE TABLE logins AS SELECT request, any_value(u) AS u FROM owned WHERE owner <> u GROUP BY request HAVING count(DISTINCT u) = 1",
+		// A client may post an action twice.
+		fmt.Sprintf(`CREATE TABLE deeds AS SELECT doer AS u, x.t, kind, bool_or(named.u IS NOT NULL) AS names_page, bool_or(%s) AS is_earlier
+			FROM (SELECT x.*, if(l.u IS NULL, x.u, owner) AS doer FROM owned x LEFT JOIN logins l USING (request, u)) x
+			LEFT JOIN (SELECT u, request FROM answers a WHERE %s) named ON named.u = x.doer AND named.request = x.request
+			GROUP BY doer, i, x.t, kind`, c.isEarlierSQL(), c.memberSQL()))
+	if err != nil {
+		return err
+	}
+	c.StrayActions = make([]int64, len(types))
+	for l, w := range c.o.Windows {
+		endMS := min(min(c.LastMS, c.lastUS/1000)+w.MS, c.EndMS)
+		if err := errors.Join(c.groupUsers(ctx, l, types[l], endMS), c.countStrays(ctx, l, types[l], endMS)); err != nil {
+			return err
+		}
+	}
+	var arm string
+	var users int64
+	return c.db.queryRows(ctx, "SELECT arm, count(*) FROM members GROUP BY arm", []any{&arm, &users}, func() error {
+		c.Arms[arm].Users = users
+		return nil
+	})
+}
+
+// isEarlierSQL is true for the actions x that no arm can have caused, under any shares. Only the
+// servers' clocks tell that, and only the whole log shows when the experiment began.
+func (c *experimentCounter) isEarlierSQL() string {
+	if c.o.FromMS != 0 {
+		return "false"
+	}
+	return fmt.Sprintf("(SELECT min(received_us) FROM answers WHERE shares IS NOT NULL AND experiment = %s) - x.received_us BETWEEN 1 AND %d",
+		quoteText(c.Experiment), 1000*earlierMS)
+}
+
+// countStrays counts the actions that name no page, of ids that have logged in on a member's page.
+func (c *experimentCounter) countStrays(ctx context.Context, label int, types []string, endMS int64) error {
+	query := fmt.Sprintf(`SELECT count(*) FROM deeds JOIN (
+			SELECT l.u, min(first_ms) AS first_ms FROM logins l JOIN owners o USING (request) JOIN members m ON m.u = o.u GROUP BY l.u) USING (u)
+		WHERE kind IN (%s) AND NOT names_page AND t >= first_ms AND t < %d`, quoteTexts(types), endMS)
+	return c.db.queryRow(ctx, query, &c.StrayActions[label])
+}
+
+// groupUsers counts the actions of a label before endMS. The order of the groups is fixed, and so
+// is the rounding of their sums.
+func (c *experimentCounter) groupUsers(ctx context.Context, label int, types []string, endMS int64) error {
+	query := fmt.Sprintf(`SELECT *, count(*) FROM (
+			SELECT arm, count(*) FILTER (d.t < %[2]d AND (d.t >= first_ms OR names_page)), count(*) FILTER (is_earlier), impressions%[1]d, labelled%[1]d
+			FROM members m LEFT JOIN (FROM deeds WHERE kind IN (%[3]s)) d ON d.u = m.u
+			WHERE impressions%[1]d > 0 GROUP BY arm, m.u, impressions%[1]d, labelled%[1]d)
+		GROUP BY ALL ORDER BY ALL`, label, endMS, quoteTexts(types))
+	var arm string
+	var g served.UserGroup
+	return c.db.queryRows(ctx, query, []any{&arm, &g.Actions, &g.EarlierActions, &g.Impressions, &g.Labelled, &g.Users}, func() error {
+		c.Arms[arm].Labels[label] = append(c.Arms[arm].Labels[label], g)
+		return nil
+	})
+}
