@@ -36,9 +36,9 @@ class Job:
     size: float  # bytes of the gradient
     kernels: float  # seconds for one shard
 
-    def count_useful(self, shards: int) -> float:
+    def count_useful(self) -> float:
         """Returns the seconds of a step in a plain loop."""
-        return shards * self.kernels + FUSED_UPDATE * self.size / GPU_MEMORY
+        return self.kernels + FUSED_UPDATE * self.size / GPU_MEMORY
 
     def count_parts(self) -> int:
         return min(max(int(self.size // FINE_PART), FEWEST_PARTS), MOST_PARTS)
@@ -78,13 +78,11 @@ def time_all_reduce(job: Job, gpus: int, sent: float) -> float:
     return job.size * max(1 / PCIE, of_machine / HOST_MEMORY, in_turn / bucket)
 
 
-def time_step(job: Job, gpus: int, shards: int = 1, sent: float = 1) -> tuple[float, float]:
+def time_step(job: Job, gpus: int, sent: float) -> tuple[float, float]:
     """Returns the seconds in which the GPU computes, and those in which it waits."""
     counts, (machines, local) = COUNTS[job.way], split_gang(gpus)
     is_program = job.way != "built-in"
     touched = counts["touched"] + (FUSED_UPDATE if job.way == "program" else 0)
-    # A further shard of a program costs at most as much as a whole step that updates on the host.
-    touched += (shards - 1) * (COUNTS["host"]["touched"] if is_program else 0)
     waits = job.count_exposed(time_all_reduce(job, gpus, sent), lag=int(is_program))
     if counts["update"]:
         pace = max(local / HOST_MEMORY, READ / CORES_PER_GPU)
@@ -97,19 +95,14 @@ def time_step(job: Job, gpus: int, shards: int = 1, sent: float = 1) -> tuple[fl
     exponents = 2 * (local - 1) * NEAR_HOP + 2 * (machines - 1) * far
     trailer = 2 * (gpus - machines) * NEAR_HOP + 2 * (machines - 1) * far
     waits += exponents + trailer + 2 * max(4 * MIB, gpus * MIB / 2) / PCIE
-    return shards * job.kernels + touched * job.size / GPU_MEMORY, waits
+    return job.kernels + touched * job.size / GPU_MEMORY, waits
 
 
 def share_of_nccl(job: Job, gpus: int) -> float:
     machines, local = split_gang(gpus)
     pace = 2 * max((1 - 1 / local) / NVLINK, (1 - 1 / machines) / NETWORK)
     waits = job.count_exposed(job.size * pace) + 2 * machines * NCCL_HOP
-    return job.count_useful(1) / (job.count_useful(1) + waits)
-
-
-def share_busy(job: Job, gpus: int, shards: int = 1, sent: float = 1) -> float:
-    computes, waits = time_step(job, gpus, shards, sent)
-    return computes / (computes + waits)
+    return job.count_useful() / (job.count_useful() + waits)
 
 
 def format_table(head: list[str], rows: list[list[str]]) -> str:
@@ -118,8 +111,7 @@ def format_table(head: list[str], rows: list[list[str]]) -> str:
 
 LARGE, RESNET = "10⁹ parameters, 650 ms", "ResNet-50, 120 ms"
 JOBS = [
-    Job("PinnerFormer, 68 ms", "built-in", 187e6, 0.068),
-    Job("PinnerFormer, 25 ms", "built-in", 187e6, 0.025),
+    Job("PinnerFormer, 22 ms", "built-in", 187e6, 0.022),
     Job(f"{RESNET}, update on the host", "host", 102e6, 0.12),
     Job(f"{RESNET}, update on the device", "device", 102e6, 0.12),
     Job(f"{LARGE}, update on the host", "host", 4e9, 0.65),
@@ -150,12 +142,9 @@ def describe_counts() -> str:
     )
 
 
-def describe_gang(job: Job, gpus: int, sent: float) -> dict[str, str]:
-    nccl, step = share_of_nccl(job, gpus), sum(time_step(job, gpus, sent=sent))
-    return {
-        "speed": f"{job.count_useful(1) / nccl / step:.2f}",
-        "shards": str(next(n for n in range(1, 999) if share_busy(job, gpus, n, sent) >= 0.9)),
-    }
+def describe_speed(job: Job, gpus: int, sent: float) -> str:
+    step = sum(time_step(job, gpus, sent))
+    return f"{job.count_useful() / share_of_nccl(job, gpus) / step:.2f}"
 
 
 def main() -> None:
@@ -163,9 +152,8 @@ def main() -> None:
     page.write(page.ROOT / "worker/device/COUNTS.md", "counts", describe_counts())
     head = ["job, and the kernels of a shard"]
     head += [f"{gpus} GPUs" + (", `exact24`" if sent < 1 else "") for gpus, sent in GANGS]
-    for part in ("speed", "shards"):
-        rows = [[job.name, *(describe_gang(job, *gang)[part] for gang in GANGS)] for job in JOBS]
-        page.write(file, part, format_table(head, rows))
+    rows = [[job.name, *(describe_speed(job, *gang) for gang in GANGS)] for job in JOBS]
+    page.write(file, "speed", format_table(head, rows))
 
 
 if __name__ == "__main__":

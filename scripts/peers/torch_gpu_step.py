@@ -3,20 +3,23 @@ full windows with the exact loss. It uses scaled_dot_product_attention, autocast
 fused AdamW. Prints one line of JSON.
 
   python torch_gpu_step.py [--device cuda] [--dtype float32|bfloat16] [--no-compile]
+                           [--mode default|max-autotune|...] [--attention any|flash|cudnn]
                            [--loss materialised|chunked] [--users 128] [--window 256] ...
 
 The batch is on the device before the first step. Ringleader draws and uploads a batch in every step.
 """
-import argparse, math
+import argparse, contextlib, math
 
 import torch
 import torch.nn as nn
 import torch.nn.functional as F
+from torch.nn.attention import SDPBackend, sdpa_kernel
 
 import timing
 import torch_loss
 
 ABSOLUTE, RELATIVE, ACTIONS, SURFACES = 12, 32, 3, 4
+ATTENTIONS = dict(any=None, flash=SDPBackend.FLASH_ATTENTION, cudnn=SDPBackend.CUDNN_ATTENTION)
 
 
 def arguments():
@@ -24,6 +27,8 @@ def arguments():
     p.add_argument("--device", default="cuda")
     p.add_argument("--dtype", choices=["float32", "bfloat16"], default="bfloat16")
     p.add_argument("--no-compile", action="store_true")
+    p.add_argument("--mode", default="max-autotune", help="of torch.compile")
+    p.add_argument("--attention", choices=list(ATTENTIONS), default="any", help="any lets PyTorch choose")
     p.add_argument("--loss", choices=["materialised", "chunked"], default="materialised")
     sizes = dict(steps=8, users=128, window=256, layers=6, width=768, heads=8, dim=256, vector=256, item_hidden=1024, action_dim=32, surface_dim=16, catalogue=20000,
                  negatives=13192, targets=170)
@@ -116,14 +121,15 @@ def main():
     device = torch.device(o.device)
     torch.manual_seed(1)
     model, batch = Model(o).to(device), Batch(o, device)
-    network = model if o.no_compile else torch.compile(model)
+    network = model if o.no_compile else torch.compile(model, mode=o.mode)
     decay = [m.weight for m in model.modules() if isinstance(m, nn.Linear)]
     rest = [p for p in model.parameters() if all(p is not q for q in decay)]
     optimizer = torch.optim.AdamW([dict(params=decay, weight_decay=0.01), dict(params=rest, weight_decay=0)], lr=5e-4, betas=(0.9, 0.98), fused=True)
     losses = []
 
     def step():
-        with torch.autocast(device.type, torch.bfloat16, enabled=o.dtype == "bfloat16"):
+        attention = sdpa_kernel(ATTENTIONS[o.attention]) if ATTENTIONS[o.attention] else contextlib.nullcontext()
+        with attention, torch.autocast(device.type, torch.bfloat16, enabled=o.dtype == "bfloat16"):
             loss = network(batch) / o.users
         optimizer.zero_grad(set_to_none=True)
         loss.backward()
@@ -135,7 +141,7 @@ def main():
     first, last = losses[0].item(), losses[-1].item()
     assert last == last, f"the loss is not a number; it was {first} in the first step"
     n = operations(model, batch, o)
-    timing.report(wall, device, dtype=o.dtype, compiled=not o.no_compile, loss=o.loss, users=o.users, tokens=o.users * o.window, pool=batch.pool, operations=n,
+    timing.report(wall, device, dtype=o.dtype, compiled=not o.no_compile, mode=o.mode, attention=o.attention, loss=o.loss, users=o.users, tokens=o.users * o.window, pool=batch.pool, operations=n,
                   gflops=n / sorted(wall)[len(wall) // 2] / 1e9, parameters=sum(p.numel() for p in model.parameters()), first_loss=first, last_loss=last)
 
 
