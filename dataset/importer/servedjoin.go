@@ -214,11 +214,11 @@ func (db *database) labelPages(ctx context.Context, windows []served.Window, typ
 	}
 	for l, w := range windows {
 		// A posted action is in the shop's own log too, where it lacks its request and has another
-		// time.
+		// time. A join would pair all actions of a busy user with each other.
 		statements = append(statements, fmt.Sprintf(`INSERT INTO label_bits
 			SELECT coalesce(named.page, CASE WHEN x.t - last.t < %[1]d THEN last.page END), x.i, %[2]d
-			FROM (FROM owned own WHERE kind IN (%[3]s) AND (is_posted OR NOT EXISTS (
-				FROM acted p WHERE p.is_posted AND p.u = own.u AND p.i = own.i AND p.kind = own.kind AND abs(p.t - own.t) < %[1]d))) x
+			FROM (FROM owned WHERE kind IN (%[3]s) QUALIFY is_posted OR NOT bool_or(is_posted) OVER (
+				PARTITION BY u, i, kind ORDER BY t RANGE BETWEEN %[1]d - 1 PRECEDING AND %[1]d - 1 FOLLOWING)) x
 			LEFT JOIN chances named ON named.u = x.owner AND named.i = x.i AND named.request = x.request AND abs(x.t - named.t) < %[1]d
 			ASOF LEFT JOIN last_chances last ON last.u = x.u AND last.i = x.i AND x.t >= last.t`, w.MS, 1<<l, quoteTexts(types[l])))
 	}
