@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/worker/device"
+	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
 // shardQueue lets a lane of a GPU compute all of its shards with one wait, at the end. If the host
@@ -151,8 +152,16 @@ func (l *lane) completeResult(ctx context.Context, e *Engine, i int) error {
 		_, err = l.queuer.QueueGradient(ctx, e.step, s.shard, nil)
 	}
 	l.findNonFinite(e, &s.result)
+	// The sum lacks the elements even if they came from a fault of the device that does not repeat.
+	s.result.nan = max(s.result.nan, findFirstTensor(e.model.Tensors, l.refused.nan))
+	s.result.overflow = max(s.result.overflow, findFirstTensor(e.model.Tensors, l.refused.large))
 	if err = cmp.Or(err, l.ops.Sync()); err != nil {
 		return e.explainShard(s.shard, err)
 	}
 	return nil
+}
+
+// findFirstTensor returns the index of the first tensor with an element in b, or -1.
+func findFirstTensor(tensors []training.Tensor, b bucket) int {
+	return slices.IndexFunc(tensors, func(t training.Tensor) bool { return max(t.Offset, b.lo) < min(t.Offset+t.Len(), b.hi) })
 }
