@@ -40,7 +40,7 @@ func (c *experimentCounter) countUsers(ctx context.Context) error {
 		// A page that several other ids name has been shared or cached, and is no login.
 		"CREATE TABLE logins AS SELECT request, any_value(u) AS u FROM owned WHERE owner <> u GROUP BY request HAVING count(DISTINCT u) = 1",
 		// A client may post an action twice.
-		fmt.Sprintf(`CREATE TABLE deeds AS SELECT doer AS u, x.t, kind, bool_or(named.u IS NOT NULL) AS names_page, bool_or(%s) AS is_earlier
+		fmt.Sprintf(`CREATE TABLE deeds AS SELECT doer AS u, x.t, kind, bool_or(named.u IS NOT NULL) AS names_page, bool_or(doer <> x.u) AS is_login, bool_or(%s) AS is_earlier
 			FROM (SELECT x.*, if(l.u IS NULL, x.u, owner) AS doer FROM owned x LEFT JOIN logins l USING (request, u)) x
 			LEFT JOIN (SELECT u, request FROM answers a WHERE %s) named ON named.u = x.doer AND named.request = x.request
 			GROUP BY doer, i, x.t, kind`, c.isEarlierSQL(), c.memberSQL()))
@@ -72,11 +72,13 @@ func (c *experimentCounter) isEarlierSQL() string {
 		quoteText(c.Experiment), 1000*earlierMS)
 }
 
-// countStrays counts the actions that name no page, of ids that have logged in on a member's page.
+// countStrays estimates the actions that logins hide. They name no page, and their ids have logged
+// in or have no page. Every shop also has buyers who see no page, so the estimate is at most the
+// actions that logins have brought to the arms.
 func (c *experimentCounter) countStrays(ctx context.Context, label int, types []string, endMS int64) error {
-	query := fmt.Sprintf(`SELECT count(*) FROM deeds JOIN (
-			SELECT l.u, min(first_ms) AS first_ms FROM logins l JOIN owners o USING (request) JOIN members m ON m.u = o.u GROUP BY l.u) USING (u)
-		WHERE kind IN (%s) AND NOT names_page AND t >= first_ms AND t < %d`, quoteTexts(types), endMS)
+	query := fmt.Sprintf(`SELECT least(count(*) FILTER (is_login AND names_page),
+			count(*) FILTER (NOT names_page AND (u IN (SELECT u FROM logins) OR u NOT IN (SELECT u FROM members))))
+		FROM deeds WHERE kind IN (%s) AND t >= %d AND t < %d`, quoteTexts(types), c.FromMS, endMS)
 	return c.db.queryRow(ctx, query, &c.StrayActions[label])
 }
 

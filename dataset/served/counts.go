@@ -18,8 +18,8 @@ type ExperimentCounts struct {
 	OtherPeriods []Period // the longest stretch of all other shares
 	EndMS        int64    // windows have closed up to this time
 	Arms         map[string]*ArmCounts
-	// StrayActions has, for each window, the actions that users have posted after a login without
-	// naming a page. They count for the wrong arm, or for none.
+	// StrayActions estimates for each window the actions that users have posted after a login
+	// without naming a page. They count for the wrong arm, or for none.
 	StrayActions []int64
 
 	// These count in the period's time, whatever the experiment.

@@ -189,7 +189,7 @@ func findLoss(c *served.ExperimentCounts) []objection.Objection {
 		"choose a time without that fault with --from and --until; the column lost_rows of the pages shows when it ended")}
 }
 
-// findSplitUsers objects if more than one action in a hundred is known to be missing from its arm.
+// findSplitUsers objects if more than one action in a hundred may be missing from its arm.
 // The arm whose pages are named more often would win.
 func (r *Report) findSplitUsers(c *served.ExperimentCounts) []objection.Objection {
 	for l, strays := range c.StrayActions {
@@ -199,7 +199,7 @@ func (r *Report) findSplitUsers(c *served.ExperimentCounts) []objection.Objectio
 		}
 		if 100*strays > count {
 			return []objection.Objection{objection.SplitUsers.Object(
-				fmt.Sprintf("users get pages under one id and act under another, as after a login, so the arms lack at least %d actions of %s that name no page, beside the %d that count",
+				fmt.Sprintf("users get pages under one id and act under another, as after a login, so the arms may lack %d actions of %s that name no page, beside the %d that count",
 					strays, r.Labels[l].Label, count),
 				"post all of a user's actions under the id of her pages, or with the id of her last page as request, and choose the time since then with --from")}
 		}
