@@ -1,5 +1,6 @@
-// The threads of kernels that compute the elements of a matrix independently. A block of 256 threads
-// spans up to 256 columns, and as many rows as it then has threads for. ../dense.go has the grid.
+// The threads of kernels that compute the elements of a matrix independently. A block of 256
+// threads spans up to 256 columns, and as many rows as it then has threads for. ../dense.go has the
+// grid.
 #pragma once
 #include "vector.cuh"
 
@@ -16,9 +17,8 @@ __device__ __forceinline__ void for_elements(int64_t rows, int64_t cols, Read re
   if (c >= cols || first >= rows) return;
   decltype(read(first, c)) values[THREAD_ROWS];
   // Behind the last row, a thread reads its first element again.
-  unrolled<THREAD_ROWS>([&](int i) {
-    values[i] = read(first + i * step < rows ? first + i * step : first, c);
-  });
+  unrolled<THREAD_ROWS>(
+      [&](int i) { values[i] = read(first + i * step < rows ? first + i * step : first, c); });
   unrolled<THREAD_ROWS>([&](int i) {
     if (first + i * step < rows) write(first + i * step, c, values[i]);
   });

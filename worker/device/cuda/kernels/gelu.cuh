@@ -13,10 +13,11 @@ __device__ __forceinline__ float normal_tail(float x, float density) {
   return series * t * density;
 }
 
-// store_gelu writes dropout(GELU(x)) to the group of y that begins at element `at` and, unless slope
-// is null, dropout(GELU'(x)) to that of slope.
-__device__ __forceinline__ void store_gelu(bfloat16 *y, bfloat16 *slope, int64_t at, float (&x)[GROUP],
-                                           uint64_t key, uint32_t threshold, float keep) {
+// store_gelu writes dropout(GELU(x)) to the group of y that begins at element `at` and, unless
+// slope is null, dropout(GELU'(x)) to that of slope.
+__device__ __forceinline__ void store_gelu(bfloat16 *y, bfloat16 *slope, int64_t at,
+                                           float (&x)[GROUP], uint64_t key, uint32_t threshold,
+                                           float keep) {
   constexpr float LOG2_DENSITY_AT_0 = -1.32574806f;
   float derivative[GROUP], factor[GROUP];
   dropout_factors(factor, key, threshold, keep, at);

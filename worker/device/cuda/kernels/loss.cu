@@ -189,8 +189,8 @@ extern "C" __global__ void __launch_bounds__(1024)
   if (dlog_tau && !(is_clamped && taus > 0)) *dlog_tau += static_cast<float>(taus);
 }
 
-// out[0] = the sum of the cross-entropies of n logits, and d = their derivatives. A negative label is
-// unknown, and adds nothing. One block: thread l has the logits l, l+1024, ...
+// out[0] = the sum of the cross-entropies of n logits, and d = their derivatives. A negative label
+// is unknown, and adds nothing. One block: thread l has the logits l, l+1024, ...
 extern "C" __global__ void __launch_bounds__(1024)
     cross_entropy(double *out, float *d, const float *logits, const float *labels, int64_t n) {
   BlockReduction reduce;

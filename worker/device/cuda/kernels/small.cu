@@ -1,6 +1,6 @@
 // Small products in bfloat16 of matrices that are stored in float32, such as a ranker's. Launches
-// take longer than their arithmetic, so one kernel rounds the operands, multiplies, and does the work
-// around the product. Operands go from the caches straight into the fragments of tensor.cuh.
+// take longer than their arithmetic, so one kernel rounds the operands, multiplies, and does the
+// work around the product. Operands go from the caches straight into the fragments of tensor.cuh.
 #include "vector.cuh"
 
 constexpr int SIDE = 32, WARPS = 8;
@@ -40,7 +40,8 @@ extern "C" __global__ void __launch_bounds__(256)
       float low = left.read(row + line, k), high = left.read(row + line, k + 1);
       totals[i / 2] += low + high;
       of_a[i / 4][i % 2 * 2 + i / 2 % 2] = pack_bf16(low, high);
-      of_b[i / 2][i % 2] = pack_bf16(right.read(column + line, k), right.read(column + line, k + 1));
+      of_b[i / 2][i % 2] =
+          pack_bf16(right.read(column + line, k), right.read(column + line, k + 1));
     });
     unrolled<8>([&](int i) { mma_bf16(sums[i / 4][i % 4], of_a[i / 4], of_b[i % 4]); });
   }

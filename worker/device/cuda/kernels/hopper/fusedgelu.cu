@@ -1,12 +1,12 @@
 // The two products beside a GELU, each with the pass that would follow it: narrow_gelu in the
-// forward pass, and narrow_column_sums in the backward pass. The widest activations are then written
-// once, and not read again.
+// forward pass, and narrow_column_sums in the backward pass. The widest activations are then
+// written once, and not read again.
 //
-// A block computes tiles of the result one after another, with five warpgroups. One starts the copies
-// of the operands, two multiply and leave the rounded tile in shared memory, and two finish that tile
-// while the next one is multiplied. The blocks of a cluster have tiles above one another, and share
-// the copies of the weights. One warp computes each sum in order, so any grid of whole clusters
-// gives the same bits. ../../fusedgelu.go has the same numbers.
+// A block computes tiles of the result one after another, with five warpgroups. One starts the
+// copies of the operands, two multiply and leave the rounded tile in shared memory, and two finish
+// that tile while the next one is multiplied. The blocks of a cluster have tiles above one another,
+// and share the copies of the weights. One warp computes each sum in order, so any grid of whole
+// clusters gives the same bits. ../../fusedgelu.go has the same numbers.
 #include "../gelu.cuh"
 #include "hopper.cuh"
 
@@ -37,12 +37,14 @@ struct Shape {
     int count = (rows + CLUSTER * TILE_ROWS - 1) / (CLUSTER * TILE_ROWS) * across;
 #pragma unroll 1
     for (int t = blockIdx.x / CLUSTER, n = 0; t < count; t += gridDim.x / CLUSTER, n++)
-      f((t / across * CLUSTER + static_cast<int>(blockIdx.x % CLUSTER)) * TILE_ROWS, t % across * TILE_COLUMNS, n);
+      f((t / across * CLUSTER + static_cast<int>(blockIdx.x % CLUSTER)) * TILE_ROWS,
+        t % across * TILE_COLUMNS, n);
   }
 };
 
 template <bool TRANSPOSED>
-__device__ __forceinline__ void copy_operands(Memory &m, Shape s, const TensorMap &left, const TensorMap &right) {
+__device__ __forceinline__ void copy_operands(Memory &m, Shape s, const TensorMap &left,
+                                              const TensorMap &right) {
   Turn<STAGES> turn;
   s.for_each_tile([&](int row, int column, int) {
     for (int k = 0; k < s.inner; k += DEPTH, turn.advance()) {
@@ -50,7 +52,8 @@ __device__ __forceinline__ void copy_operands(Memory &m, Shape s, const TensorMa
       Barrier &full = m.full[turn.stage];
       m.free[turn.stage].await(turn.round - 1);
       full.arrive_with_bytes(sizeof stage);
-      unrolled<TILE_ROWS / BOX_ROWS>([&](int i) { copy_box<1>(stage.left[i], left, row + i * BOX_ROWS, k, full); });
+      unrolled<TILE_ROWS / BOX_ROWS>(
+          [&](int i) { copy_box<1>(stage.left[i], left, row + i * BOX_ROWS, k, full); });
       unrolled<TILE_COLUMNS / BOX_ROWS / CLUSTER>([&](int i) {
         int box = i * CLUSTER + blockIdx.x % CLUSTER, c = column + box * BOX_ROWS;
         copy_box<CLUSTER>(stage.right[box], right, TRANSPOSED ? k : c, TRANSPOSED ? c : k, full);
@@ -95,7 +98,8 @@ __device__ __forceinline__ void multiply_tiles(Memory &m, Shape s, int half, con
     unrolled<TILE_COLUMNS / 16>([&](int c) {
       uint32_t pairs[4];
       unrolled<4>([&](int i) {
-        float first = sums[c / 8].at[c % 8 * 8 + 2 * i], second = sums[c / 8].at[c % 8 * 8 + 2 * i + 1];
+        float first = sums[c / 8].at[c % 8 * 8 + 2 * i],
+              second = sums[c / 8].at[c % 8 * 8 + 2 * i + 1];
         if constexpr (!TRANSPOSED) {
           int at = 16 * c + i / 2 * 8;
           uint32_t added = at < s.cols - column ? __ldg(pairs_of_bias + at / 2) : 0;
@@ -132,7 +136,8 @@ __device__ __forceinline__ void run_tiles(Shape s, const TensorMap &left, const 
     yield_registers<64>();
     int lane = threadIdx.x % WARP_SIZE, warp = threadIdx.x / WARP_SIZE - 3 * 4;
     s.for_each_tile([&](int row, int column, int n) {
-      finish(m, warp, row + warp * FINISHED_ROWS, column + lane * GROUP, [&] { m.written[warp].await(n); });
+      finish(m, warp, row + warp * FINISHED_ROWS, column + lane * GROUP,
+             [&] { m.written[warp].await(n); });
       __syncwarp();
       if (lane == 0) m.read[warp].arrive();
     });
@@ -144,20 +149,23 @@ __device__ __forceinline__ void load_tile(float (&x)[GROUP], const Memory &m, in
   load(x, &m.tile[warp * FINISHED_ROWS + r][threadIdx.x % WARP_SIZE * GROUP]);
 }
 
-// y = dropout(GELU(t)) and, unless slope is null, slope = dropout(GELU'(t)), for t = x * w^T + bias.
+// y = dropout(GELU(t)) and, unless slope is null, slope = dropout(GELU'(t)), for t = x * w^T +
+// bias.
 extern "C" __cluster_dims__(CLUSTER, 1, 1) __global__ void __launch_bounds__(640, 1)
     fused_gelu(MAP x, MAP w, bfloat16 *y, bfloat16 *slope, const bfloat16 *bias, int rows, int cols,
                int inner, uint64_t key, uint32_t threshold, float keep) {
-  run_tiles<false>({rows, cols, inner}, x, w, bias, [&](Memory &m, int warp, int row, int column, auto wait) {
-    wait();
-    int count = column < cols ? min(FINISHED_ROWS, rows - row) : 0;
+  run_tiles<false>({rows, cols, inner}, x, w, bias,
+                   [&](Memory &m, int warp, int row, int column, auto wait) {
+                     wait();
+                     int count = column < cols ? min(FINISHED_ROWS, rows - row) : 0;
 #pragma unroll 1
-    for (int r = 0; r < count; r++) {
-      float t[GROUP];
-      load_tile(t, m, warp, r);
-      store_gelu(y, slope, static_cast<int64_t>(row + r) * cols + column, t, key, threshold, keep);
-    }
-  });
+                     for (int r = 0; r < count; r++) {
+                       float t[GROUP];
+                       load_tile(t, m, warp, r);
+                       store_gelu(y, slope, static_cast<int64_t>(row + r) * cols + column, t, key,
+                                  threshold, keep);
+                     }
+                   });
 }
 
 // dx = (dy * w) * slope, element by element. parts receives the column sums of each TILE_ROWS rows
@@ -165,33 +173,38 @@ extern "C" __cluster_dims__(CLUSTER, 1, 1) __global__ void __launch_bounds__(640
 extern "C" __cluster_dims__(CLUSTER, 1, 1) __global__ void __launch_bounds__(640, 1)
     fused_gelu_backward(MAP dy, MAP w, bfloat16 *dx, float *parts, const bfloat16 *slope, int rows,
                         int cols, int inner) {
-  run_tiles<true>({rows, cols, inner}, dy, w, nullptr, [&](Memory &m, int warp, int row, int column, auto wait) {
-    constexpr int AHEAD = 8; // rows of the slope that are on their way
-    int count = column < cols ? min(FINISHED_ROWS, rows - row) : 0;
-    int64_t at = static_cast<int64_t>(row) * cols + column;
-    uint4 slopes[AHEAD];
-    auto read_slope = [&](int r) {
-      if (r < count) slopes[r % AHEAD] = __ldcs(reinterpret_cast<const uint4 *>(slope + at + r * cols));
-    };
-    unrolled<AHEAD>(read_slope);
-    wait();
-    float sum[GROUP] = {};
-    unrolled<FINISHED_ROWS>([&](int r) {
-      if (r >= count) return;
-      float x[GROUP], factor[GROUP];
-      load_tile(x, m, warp, r);
-      load(factor, reinterpret_cast<const bfloat16 *>(&slopes[r % AHEAD]));
-      if (r + AHEAD < FINISHED_ROWS) read_slope(r + AHEAD);
-      unrolled<GROUP>([&](int i) { sum[i] += x[i] *= factor[i]; });
-      store(dx + at + r * cols, x);
-    });
-    int lane = threadIdx.x % WARP_SIZE, own = warp * WARP_SIZE + lane, c = column - lane * GROUP + own;
-    __syncwarp();
-    await_threads(1, WARPS * WARP_SIZE); // the sums of the tile before have been read
-    store(&m.column_sums[warp][lane * GROUP], sum);
-    await_threads(1, WARPS * WARP_SIZE);
-    float total = 0;
-    unrolled<WARPS>([&](int w) { total += m.column_sums[w][own]; });
-    if (row - warp * FINISHED_ROWS < rows && c < cols) parts[static_cast<int64_t>(row / TILE_ROWS) * cols + c] = total;
-  });
+  run_tiles<true>(
+      {rows, cols, inner}, dy, w, nullptr,
+      [&](Memory &m, int warp, int row, int column, auto wait) {
+        constexpr int AHEAD = 8; // rows of the slope that are on their way
+        int count = column < cols ? min(FINISHED_ROWS, rows - row) : 0;
+        int64_t at = static_cast<int64_t>(row) * cols + column;
+        uint4 slopes[AHEAD];
+        auto read_slope = [&](int r) {
+          if (r < count)
+            slopes[r % AHEAD] = __ldcs(reinterpret_cast<const uint4 *>(slope + at + r * cols));
+        };
+        unrolled<AHEAD>(read_slope);
+        wait();
+        float sum[GROUP] = {};
+        unrolled<FINISHED_ROWS>([&](int r) {
+          if (r >= count) return;
+          float x[GROUP], factor[GROUP];
+          load_tile(x, m, warp, r);
+          load(factor, reinterpret_cast<const bfloat16 *>(&slopes[r % AHEAD]));
+          if (r + AHEAD < FINISHED_ROWS) read_slope(r + AHEAD);
+          unrolled<GROUP>([&](int i) { sum[i] += x[i] *= factor[i]; });
+          store(dx + at + r * cols, x);
+        });
+        int lane = threadIdx.x % WARP_SIZE, own = warp * WARP_SIZE + lane,
+            c = column - lane * GROUP + own;
+        __syncwarp();
+        await_threads(1, WARPS * WARP_SIZE); // the sums of the tile before have been read
+        store(&m.column_sums[warp][lane * GROUP], sum);
+        await_threads(1, WARPS * WARP_SIZE);
+        float total = 0;
+        unrolled<WARPS>([&](int w) { total += m.column_sums[w][own]; });
+        if (row - warp * FINISHED_ROWS < rows && c < cols)
+          parts[static_cast<int64_t>(row / TILE_ROWS) * cols + c] = total;
+      });
 }

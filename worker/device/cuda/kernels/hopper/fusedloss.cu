@@ -1,5 +1,5 @@
-// The loss of ../loss.cu in bfloat16, with scores that never leave the registers. It is attention in
-// both directions. First a block owns rows, and the items stream by: that gives z and the rows'
+// The loss of ../loss.cu in bfloat16, with scores that never leave the registers. It is attention
+// in both directions. First a block owns rows, and the items stream by: that gives z and the rows'
 // gradients. Then a block owns columns, and the rows stream by: that gives the items' gradients. So
 // the scores are computed twice, and each sum has one owner and a fixed order.
 //
@@ -30,9 +30,9 @@ struct alignas(16) Task {
 
 // Notes are what the products do not tell about the rows or columns of a step.
 struct Notes {
-  float bias[STEP];                      // of columns
-  Softmax softmax[STEP];                 // of rows
-  uint32_t mask[OWN / WARP_SIZE][STEP];  // of rows, for the block's columns
+  float bias[STEP];                     // of columns
+  Softmax softmax[STEP];                // of rows
+  uint32_t mask[OWN / WARP_SIZE][STEP]; // of rows, for the block's columns
   Row row[STEP];
 };
 
@@ -62,7 +62,8 @@ __device__ __forceinline__ Memory &open_memory(const bfloat16 *own, const Task &
   Memory &m = aligned_shared<Memory>();
   if (threadIdx.x == 0) {
     m.has_own.init(1);
-    unrolled<STAGES>([&](int s) { m.full[s].init(WARPGROUP), m.free[s].init(2 * WARPGROUP / WARP_SIZE); });
+    unrolled<STAGES>(
+        [&](int s) { m.full[s].init(WARPGROUP), m.free[s].init(2 * WARPGROUP / WARP_SIZE); });
     open_barriers();
     m.has_own.arrive_with_bytes(sizeof m.own);
     copy_bulk(m.own, own + static_cast<int64_t>(task.own) * DIM, sizeof m.own, m.has_own);
@@ -88,7 +89,8 @@ struct Supplier {
         continue;
       }
       full.arrive_with_bytes(STEP * ROW_BYTES);
-      copy_bulk(m.streamed[turn.stage], streamed + static_cast<int64_t>(at) * DIM, STEP * ROW_BYTES, full);
+      copy_bulk(m.streamed[turn.stage], streamed + static_cast<int64_t>(at) * DIM, STEP * ROW_BYTES,
+                full);
     }
   }
 };
@@ -147,7 +149,8 @@ struct Owner {
 
       take_cores();
       begin_products();
-      unrolled<STEP / 16>([&](int k) { add_rows(sums, weights[k], streamed.at(2 * k * ATOMS_BYTES)); });
+      unrolled<STEP / 16>(
+          [&](int k) { add_rows(sums, weights[k], streamed.at(2 * k * ATOMS_BYTES)); });
       commit_products();
       await_products<0>();
       sums.pin();
@@ -156,11 +159,13 @@ struct Owner {
   }
 
   // store_sums writes the sums, times a factor for each of the lane's rows, as rows of DIM floats.
-  __device__ __forceinline__ void store_sums(float *to, int64_t first, float factor0, float factor1) {
+  __device__ __forceinline__ void store_sums(float *to, int64_t first, float factor0,
+                                             float factor1) {
     to += (first + place(0)) * DIM + lane_column();
     unrolled<DIM / 4>([&](int i) {
       float factor = i % 2 ? factor1 : factor0;
-      *reinterpret_cast<float2 *>(to + i % 2 * 8 * DIM + i / 2 * 8) = {sums.at[2 * i] * factor, sums.at[2 * i + 1] * factor};
+      *reinterpret_cast<float2 *>(to + i % 2 * 8 * DIM + i / 2 * 8) = {sums.at[2 * i] * factor,
+                                                                       sums.at[2 * i + 1] * factor};
     });
   }
 };
@@ -169,10 +174,13 @@ struct Owner {
 struct Pair {
   float x, e;
   __device__ __forceinline__ explicit Pair(float x) : x(x), e(exp2_fast(-fabsf(x))) {}
-  __device__ __forceinline__ float sigmoid() const { return (x > 0.0f ? 1.0f : e) * reciprocal_fast(1.0f + e); }
+  __device__ __forceinline__ float sigmoid() const {
+    return (x > 0.0f ? 1.0f : e) * reciprocal_fast(1.0f + e);
+  }
   // The logarithm's absolute error would dominate a small loss.
   __device__ __forceinline__ float softplus() const {
-    return LN_2 * fmaxf(x, 0.0f) + (e < 0x1p-7f ? e * __fmaf_rn(e, -0.5f, 1.0f) : LN_2 * __log2f(1.0f + e));
+    return LN_2 * fmaxf(x, 0.0f) +
+           (e < 0x1p-7f ? e * __fmaf_rn(e, -0.5f, 1.0f) : LN_2 * __log2f(1.0f + e));
   }
 };
 
@@ -181,9 +189,9 @@ struct Pair {
 // padded to whole blocks, with empty bands. Grid (tasks).
 extern "C" __global__ void __launch_bounds__(384, 1)
     fused_loss_rows(float *mean, float *pull, float *softmaxes, double *loss, const int32_t *tasks,
-                    const bfloat16 *u, const bfloat16 *v, const int32_t *rows, const float *pool_bias,
-                    const float *pos_bias, const uint32_t *mask, int pool, int first_positive,
-                    int positives, float beta) {
+                    const bfloat16 *u, const bfloat16 *v, const int32_t *rows,
+                    const float *pool_bias, const float *pos_bias, const uint32_t *mask, int pool,
+                    int first_positive, int positives, float beta) {
   Task task = reinterpret_cast<const Task *>(tasks)[blockIdx.x];
   Memory &m = open_memory(u, task);
   if (int group = warpgroup_of_thread(); group == 0) {
@@ -204,7 +212,8 @@ extern "C" __global__ void __launch_bounds__(384, 1)
     uint32_t masked[2][STEP / 32];
     auto read_mask = [&](int at) {
       unrolled<2 * STEP / 32>([&](int i) {
-        masked[i % 2][i / 2] = mask[static_cast<int64_t>(segment[i % 2]) * words + min(at / 32 + i / 2, words - 1)];
+        masked[i % 2][i / 2] =
+            mask[static_cast<int64_t>(segment[i % 2]) * words + min(at / 32 + i / 2, words - 1)];
       });
     };
     read_mask(0);
@@ -246,7 +255,8 @@ extern "C" __global__ void __launch_bounds__(384, 1)
     unrolled<2>([&](int row) {
       int r = task.own + owner.place(row);
       Softmax softmax{z[row], quad_sum(weights[row])};
-      double of_row = static_cast<double>(band[row].weight) * static_cast<double>(quad_sum(losses[row]));
+      double of_row =
+          static_cast<double>(band[row].weight) * static_cast<double>(quad_sum(losses[row]));
       if (lane_column() == 0) reinterpret_cast<Softmax *>(softmaxes)[r] = softmax, loss[r] = of_row;
     });
   }
@@ -272,7 +282,9 @@ extern "C" __global__ void __launch_bounds__(384, 1)
       notes.row[i] = row;
       unrolled<OWN / 32>([&](int w) {
         int word = task.own / 32 + w;
-        notes.mask[w][i] = inside && word < words ? mask[static_cast<int64_t>(row.segment) * words + word] : ALL_LANES;
+        notes.mask[w][i] = inside && word < words
+                               ? mask[static_cast<int64_t>(row.segment) * words + word]
+                               : ALL_LANES;
       });
     });
   } else {
@@ -315,8 +327,8 @@ extern "C" __global__ void __launch_bounds__(256)
   if (r < count) reinterpret_cast<Row *>(rows)[r].weight = token[r] < 0 ? 0.0f : weight[token[r]];
 }
 
-// dusers[token[r],:] = beta * (weights_r * mean[r,:] - pull[r,:]), and tau[r] = -<users[token[r],:],
-// dusers[token[r],:]>. Grid (ceil(rows/4)): one warp per row.
+// dusers[token[r],:] = beta * (weights_r * mean[r,:] - pull[r,:]), and tau[r] =
+// -<users[token[r],:], dusers[token[r],:]>. Grid (ceil(rows/4)): one warp per row.
 extern "C" __global__ void __launch_bounds__(128)
     fused_loss_users(float *dusers, int64_t ldd, double *tau, const float *mean, const float *pull,
                      const float *softmaxes, const float *users, int64_t ldu, const int32_t *token,
@@ -338,8 +350,9 @@ extern "C" __global__ void __launch_bounds__(128)
   if (threadIdx.x % WARP_SIZE == 0) tau[r] = -sum;
 }
 
-// ditems[n,:] = the sum of item n's rows of dv, in order: its row in each of the pool's parts, which
-// have part_rows rows, and then the rows list[starts[n]] to list[starts[n+1]-1]. Grid (items).
+// ditems[n,:] = the sum of item n's rows of dv, in order: its row in each of the pool's parts,
+// which have part_rows rows, and then the rows list[starts[n]] to list[starts[n+1]-1]. Grid
+// (items).
 extern "C" __global__ void __launch_bounds__(64)
     fused_loss_items(float *ditems, int64_t ldd, const float *dv, const int32_t *starts,
                      const int32_t *list, int pool, int parts, int part_rows, int dim) {

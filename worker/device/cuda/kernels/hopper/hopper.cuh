@@ -13,7 +13,8 @@ constexpr int ATOM_ROWS = 8, ATOM_COLUMNS = 64, ATOM_BYTES = 1024;
 // The kernels that use aligned_shared get all the shared memory that a block can have.
 constexpr int SHARED_BYTES = 227 << 10;
 
-// aligned_shared returns the block's dynamic shared memory from the first multiple of ATOM_BYTES on.
+// aligned_shared returns the block's dynamic shared memory from the first multiple of ATOM_BYTES
+// on.
 template <class T> __device__ __forceinline__ T &aligned_shared() {
   return *reinterpret_cast<T *>(dynamic_shared + (-shared_address(dynamic_shared) % ATOM_BYTES));
 }
@@ -47,16 +48,18 @@ struct Barrier {
 
   // open_barriers must follow the last call.
   __device__ __forceinline__ void init(int arrivals) {
-    asm volatile("mbarrier.init.shared::cta.b64 [%0], %1;" ::"r"(shared_address(this)), "r"(arrivals)
+    asm volatile("mbarrier.init.shared::cta.b64 [%0], %1;" ::"r"(shared_address(this)),
+                 "r"(arrivals)
                  : "memory");
   }
   __device__ __forceinline__ void arrive() {
     asm volatile("mbarrier.arrive.shared::cta.b64 _, [%0];" ::"r"(shared_address(this)) : "memory");
   }
   __device__ __forceinline__ void arrive_with_bytes(int bytes) {
-    asm volatile("mbarrier.arrive.expect_tx.shared::cta.b64 _, [%0], %1;" ::"r"(shared_address(this)),
-                 "r"(bytes)
-                 : "memory");
+    asm volatile(
+        "mbarrier.arrive.expect_tx.shared::cta.b64 _, [%0], %1;" ::"r"(shared_address(this)),
+        "r"(bytes)
+        : "memory");
   }
   // arrive_in arrives at the same barrier of a block of the cluster.
   __device__ __forceinline__ void arrive_in(int block) {
@@ -76,7 +79,8 @@ struct Barrier {
   }
 };
 
-// open_barriers makes new barriers visible to the bulk copies. A barrier of all threads must follow.
+// open_barriers makes new barriers visible to the bulk copies. A barrier of all threads must
+// follow.
 __device__ __forceinline__ void open_barriers() {
   asm volatile("fence.mbarrier_init.release.cluster;" ::: "memory");
 }
@@ -94,11 +98,14 @@ template <int N> struct Turn {
   }
 };
 
-// copy_bulk starts to copy a multiple of 16 aligned bytes to shared memory, and counts them at done.
+// copy_bulk starts to copy a multiple of 16 aligned bytes to shared memory, and counts them at
+// done.
 __device__ __forceinline__ void copy_bulk(void *to, const void *from, int bytes, Barrier &done) {
-  asm volatile("cp.async.bulk.shared::cluster.global.mbarrier::complete_tx::bytes [%0], [%1], %2, [%3];"
-               ::"r"(shared_address(to)), "l"(from), "r"(bytes), "r"(shared_address(&done))
-               : "memory");
+  asm volatile(
+      "cp.async.bulk.shared::cluster.global.mbarrier::complete_tx::bytes [%0], [%1], %2, [%3];" ::
+          "r"(shared_address(to)),
+      "l"(from), "r"(bytes), "r"(shared_address(&done))
+      : "memory");
 }
 
 // A TensorMap describes a matrix of bfloat16 to the copy engine: see ../../hopper.go. Maps are
@@ -129,9 +136,9 @@ __device__ __forceinline__ void copy_box(void *to, const TensorMap &from, int ro
                  : "memory");
 }
 
-// An Operand describes atoms in shared memory to wgmma. An atom's next 8 rows lie row_bytes further,
-// and its next 64 columns column_bytes further. Only a transposed operand has more than one atom's
-// columns in a product.
+// An Operand describes atoms in shared memory to wgmma. An atom's next 8 rows lie row_bytes
+// further, and its next 64 columns column_bytes further. Only a transposed operand has more than
+// one atom's columns in a product.
 struct Operand {
   uint32_t low, high;
 
@@ -209,7 +216,8 @@ __device__ __forceinline__ void add_rows(Sums<256> &d, const uint32_t (&a)[4], u
 
 // stmatrix_x4 is the inverse of ldmatrix_x4.
 __device__ __forceinline__ void stmatrix_x4(void *row, const uint32_t (&r)[4]) {
-  asm volatile("stmatrix.sync.aligned.m8n8.x4.shared.b16 [%0], {%1,%2,%3,%4};" ::"r"(shared_address(row)),
-               "r"(r[0]), "r"(r[1]), "r"(r[2]), "r"(r[3])
-               : "memory");
+  asm volatile(
+      "stmatrix.sync.aligned.m8n8.x4.shared.b16 [%0], {%1,%2,%3,%4};" ::"r"(shared_address(row)),
+      "r"(r[0]), "r"(r[1]), "r"(r[2]), "r"(r[3])
+      : "memory");
 }
