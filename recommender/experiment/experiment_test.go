@@ -80,9 +80,9 @@ func TestObjections(t *testing.T) {
 			c.Arms["old"].Pages = 1000
 			c.Arms["new"].Pages, c.Arms["new"].FailedRequests = 950, 50
 		},
-		"could not write 20 of":     func(c *served.ExperimentCounts) { c.Rows, c.LostRows = 1000, 20 },
-		"may lack 900 actions": func(c *served.ExperimentCounts) { c.StrayActions = []int64{900} },
-		"from server to server":     func(c *served.ExperimentCounts) { c.Pages, c.InterruptedPages, c.Stretches = 9, 500, 200 },
+		"could not write 20 of": func(c *served.ExperimentCounts) { c.Rows, c.LostRows = 1000, 20 },
+		"may lack 900 actions":  func(c *served.ExperimentCounts) { c.StrayActions = []int64{900} },
+		"from server to server": func(c *served.ExperimentCounts) { c.Pages, c.InterruptedPages, c.Stretches = 9, 500, 200 },
 	} {
 		c := shop{users: 2000}.simulate(mustDesign(t, "e", "old new", ""), rand.New(rand.NewPCG(1, 2)))
 		spoil(c)
