@@ -111,7 +111,8 @@ func reportLabel(d *Design, w served.Window, arms [][]served.UserGroup) LabelRep
 		}
 		f.PerUser, f.Rate = float64(f.Count)/float64(max(f.Users, 1)), float64(f.Labelled)/float64(max(f.Impressions, 1))
 		if i > 0 {
-			f.Lift, f.RateLift = compareArms(caps.perUser, groups, arms[0]), compareArms(caps.perImpression, groups, arms[0])
+			f.Lift = compareArms(caps.perUser, groups, arms[0])
+			f.RateLift = compareArms(caps.perImpression, groups, arms[0])
 		}
 		label.Arms = append(label.Arms, f)
 	}

@@ -28,7 +28,7 @@ const kioskRankerJob = `what:
 how: {checkpoint: {every: 0, keep: 1}, deadlines: {hang: 1m}}
 `
 
-// A server logs its pages with the wall clock, so the kiosk's last day is that of the record.
+// A server logs its pages with the wall clock, so the kiosk's log ends on the day of recording.
 const (
 	kioskDays  = 12 // before that day
 	kioskUsers = 30

@@ -157,7 +157,7 @@ type fusedLoss struct {
 	token, item, bands, ofRows, ofColumns, starts, list device.I32
 	u, v                                                device.Mat16
 	loss, tau                                           device.F64
-	// The gradients of the rows have been collected when those of the columns take their memory.
+	// The columns' gradients reuse the memory of the rows' gradients, which have been read by then.
 	mean, pull, dv, softmaxes device.F32
 }
 

@@ -10,8 +10,8 @@ enum { most_maps = 2, most_slots = 32 };
 // A dense matrix of bfloat16.
 struct mapped { uint64_t address, rows, cols; };
 
-// launch_mapped launches a kernel whose first parameters are tensor maps. They have the boxes and the
-// atoms of kernels/hopper/hopper.cuh.
+// launch_mapped launches a kernel whose first parameters are tensor maps. The maps use the box
+// size and the layout that kernels/hopper/hopper.cuh expects.
 static CUresult launch_mapped(CUfunction f, unsigned blocks, unsigned threads, unsigned shared, CUstream stream,
 		const struct mapped *matrices, int count, uint64_t *slots, int slot_count) {
 	CUtensorMap maps[most_maps];

@@ -41,7 +41,7 @@ func openHopper(t *testing.T) *comparison {
 	return c
 }
 
-// results are those of a computation, by name.
+// results maps the name of each output to its values.
 type results map[string][]float32
 
 func (c *comparison) widened(m device.Mat16) (x []float32) {

@@ -53,7 +53,7 @@ func TestReleasedClasses(t *testing.T) {
 	}
 }
 
-// TestHardwareBits compares the results of the conformance suite in float32 with those of an H200.
+// TestHardwareBits compares the conformance suite's float32 results with an H200's.
 // They follow from the kernels' source, so the emulated device and every other GPU have them too.
 func TestHardwareBits(t *testing.T) {
 	d := openWith(t, Options{OwnProducts: true})

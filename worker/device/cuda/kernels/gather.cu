@@ -25,7 +25,7 @@ extern "C" __global__ void __launch_bounds__(256) gather(INOUT float *dst, int64
 // dst[index[i],:] += src[i,:]. Grid (dst_rows, parts), 256 threads: a block adds the rows of one
 // part of src that belong to one row of dst. It scans the indices of the part 2,048 at a time, and
 // lists the matching ones in order. Each thread then adds the listed rows to its columns. The first
-// part is added to dst itself, and the others to `parts`, from where scatter_add_parts adds them. One
+// part goes straight to dst. The others go to `parts`, and scatter_add_parts adds them later. One
 // thread writes each element, so the result is deterministic without atomics.
 extern "C" __global__ void __launch_bounds__(256) scatter_add(INOUT float *dst, int64_t ldd, int64_t cols, int64_t dst_rows, const float *src, int64_t lds, int64_t rows,
     const int32_t *index, int32_t *bad, float *parts, int64_t part_rows) {

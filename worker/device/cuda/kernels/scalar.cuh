@@ -72,7 +72,8 @@ __device__ __forceinline__ double sin_turns(double g) {
 constexpr uint64_t GOLDEN = 0x9E3779B97F4A7C15ull;
 
 // is_kept tells whether the upper 24 bits of internal/counter.Mix(x) are at least threshold, which
-// is below 2^24. They depend neither on its last shift, nor on the lower half of its second product.
+// is below 2^24. These bits do not depend on Mix's last shift, or on the lower half of its second
+// product.
 __device__ __forceinline__ bool is_kept(uint64_t x, uint32_t threshold) {
   x = (x ^ x >> 30) * 0xBF58476D1CE4E5B9ull;
   return static_cast<uint32_t>((x ^ x >> 27) * 0x94D049BB133111EBull >> 32) >= threshold << 8;

@@ -18,7 +18,7 @@ template <int N> __device__ __forceinline__ void add_to_sums(uint64_t *sums, uin
   if (sum) atomicAdd(reinterpret_cast<unsigned long long *>(sums + threadIdx.x), static_cast<unsigned long long>(sum));
 }
 
-// Block is a warp's block of 256 elements, which share an exponent. The kernels that use it have the
+// Block is a warp's block of 256 elements, which share an exponent. Its kernels run on the
 // grid (ceil(n/2048)), and each lane has every 32nd element of the block.
 struct Block {
   static constexpr int ELEMENTS = 256, EACH = ELEMENTS / WARP_SIZE;

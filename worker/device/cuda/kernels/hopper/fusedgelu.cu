@@ -23,7 +23,7 @@ struct Memory {
   bfloat16 tile[TILE_ROWS][TILE_COLUMNS + GROUP]; // padded for the banks
   float column_sums[WARPS][TILE_COLUMNS];
   Barrier full[STAGES], free[STAGES];
-  // Warp w of those that multiply hands its rows to warp w of those that finish.
+  // Each multiplying warp hands its rows to the finishing warp with the same index.
   Barrier written[WARPS], read[WARPS];
 };
 static_assert(sizeof(Memory) + ATOM_BYTES <= SHARED_BYTES);
