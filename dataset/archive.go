@@ -67,6 +67,9 @@ type DayPart struct {
 	LastHash    uint64     `json:"last_hash,string"`
 	Impressions StoredFile `json:"impressions"`
 	UserCounts  StoredFile `json:"user_counts"`
+	// PieceItems is the number of items in each piece of a request that is too long to be read as
+	// one. It is 0 if the part has no such request, and before 0.15, whose pieces have 1,000.
+	PieceItems int `json:"piece_items,omitzero"`
 	// Vectors has a matrix for each name of Ranking.Users, with a row for each user. The days
 	// before the ranker's window have none.
 	Vectors map[string]StoredFile `json:"user_vectors,omitempty"`
@@ -112,6 +115,9 @@ func (a *Archive) validate(r *Ranking) error {
 		}
 	}
 	for i, d := range a.Days {
+		if slices.ContainsFunc(d.Parts, func(p DayPart) bool { return p.PieceItems < 0 }) {
+			return fmt.Errorf("archive: day %q has negative piece_items: want none, or a number of items", d.Date)
+		}
 		if d.FirstMS < minTime || d.LastMS < d.FirstMS || d.LastMS > maxTime || i > 0 && d.FirstMS <= a.Days[i-1].LastMS {
 			return fmt.Errorf("archive: day %q from %d to %d: want days in ascending order", d.Date, d.FirstMS, d.LastMS)
 		}

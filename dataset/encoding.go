@@ -30,6 +30,10 @@ type Encoding struct {
 	// HiddenShare is the share of the known candidates that the training treats as new items.
 	HiddenShare float64 `json:"hidden_share,omitzero"`
 
+	// LeastShown is the number of impressions below which a trained ranker takes a candidate for a
+	// new item, because hardly any known one of its training had fewer. It is measured with Scales.
+	LeastShown int32 `json:"least_shown,omitzero"`
+
 	// Version is 0, except for a ranker that has trained on a data set of version 2 or 4. Its
 	// counters stop at midnight, and it knows nothing of new items.
 	Version int `json:"data_version,omitzero"`

@@ -42,6 +42,8 @@ type RankerInputs struct {
 	// Data sets give the next two fields since version 4.
 	UnitVectors bool  `json:"unit_vectors,omitzero"`
 	CutMS       int64 `json:"cut_ms,omitzero"` // the training has seen no request from then on
+	// LabelCutsMS has an earlier time for each label with a window, see FindLabelCut.
+	LabelCutsMS []int64 `json:"label_cuts_ms,omitempty"`
 
 	// Encoding is nil for a ranker that reads a data set as a release before 0.14 has encoded it.
 	// Its checkpoints have only the names of the features, a hash of their encoding, and the
@@ -109,6 +111,9 @@ func (d *Dataset) Inputs(ctx context.Context, w job.What) (*Inputs, error) {
 	if r.Tables != nil {
 		in.Ranker.UnitVectors = r.Tables.UnitVectors
 		in.Ranker.CutMS = r.CutMS
+	}
+	if in.Ranker.LabelCutsMS, err = d.readLabelCuts(ctx); err != nil {
+		return nil, err
 	}
 	if err := in.Ranker.setEncoding(w); err != nil {
 		return nil, err

@@ -48,6 +48,10 @@ type Ranking struct {
 	// Data sets have the remaining fields since version 5.
 	Positions *PositionEncoding `json:"positions,omitempty"` // of the training impressions
 	Archive   *Archive          `json:"archive,omitempty"`
+
+	// LabelCutsMS has for each label the time from which impressions do not train it. It is nil
+	// unless the labels have windows and some impressions are evaluated. See ChooseLabelCuts.
+	LabelCutsMS []int64 `json:"label_cuts_ms,omitempty"`
 }
 
 // WindowStartMS returns the time from which rankers train. The data set must have requests.
@@ -132,6 +136,8 @@ func (r *Ranking) validate(m *Meta) error {
 		return fmt.Errorf("impressions %d: want at least one for each of the %d requests", r.Impressions, r.Requests)
 	case len(r.Labels) < 1 || len(r.Labels) > MaxLabels:
 		return fmt.Errorf("labels_vocabulary has %d labels: want 1 to %d", len(r.Labels), MaxLabels)
+	case r.LabelCutsMS != nil && len(r.LabelCutsMS) != len(r.Labels):
+		return fmt.Errorf("label_cuts_ms %d: want none, or a time for each label", r.LabelCutsMS)
 	case r.Interests < 1 || r.Interests > m.Items:
 		return fmt.Errorf("interests %d: want 1 to the number of items, %d", r.Interests, m.Items)
 	case len(r.Surfaces) < 1:

@@ -21,23 +21,56 @@ const (
 	RestoredName = "restored.json" // Restored
 	LogsName     = "logs.json"     // the daily logs that the importer has added
 	HashesName   = "hashes.json"   // content hashes of these logs, and of logs of impressions
+	ServedName   = "served.json"   // what the data set has of a served log, with ServedTimes
 	rankingName  = "ranking.json"  // see UseKeptRequests
 )
 
 // RowHashesDir is the folder below GrowthDir with the hashes of each daily log's rows.
 const RowHashesDir = "rows"
 
+// ServedCopiesDir is the folder below GrowthDir with copies of the last days of a served log.
+const ServedCopiesDir = "served"
+
 // ListRowHashes returns the files in RowHashesDir.
-func (m *Meta) ListRowHashes() (files []StoredFile) {
+func (m *Meta) ListRowHashes() []StoredFile { return m.listGrowthDir(RowHashesDir) }
+
+// ListServedCopies returns the files in ServedCopiesDir.
+func (m *Meta) ListServedCopies() []StoredFile { return m.listGrowthDir(ServedCopiesDir) }
+
+func (m *Meta) listGrowthDir(dir string) (files []StoredFile) {
 	for _, f := range m.growthFiles() {
-		if isRowHashes(f) {
+		if isInGrowthDir(f, dir) {
 			files = append(files, StoredFile{f.Name, f.Size, f.SHA256})
 		}
 	}
 	return files
 }
 
-func isRowHashes(f File) bool { return strings.HasPrefix(f.Name, GrowthDir+"/"+RowHashesDir+"/") }
+func isInGrowthDir(f File, dir string) bool { return strings.HasPrefix(f.Name, GrowthDir+"/"+dir+"/") }
+
+func followsFromLogs(f File) bool {
+	return isInGrowthDir(f, RowHashesDir) || isInGrowthDir(f, ServedCopiesDir)
+}
+
+// ServedTimes says how much of a served log a data set has.
+type ServedTimes struct {
+	// It has the pages from StartMS to before EndMS.
+	StartMS int64 `json:"start_ms"`
+	EndMS   int64 `json:"end_ms"`
+	// The shop has added impressions of its own from before this time, since the first pages.
+	OwnUntilMS int64 `json:"own_until_ms,omitzero"`
+	// ClosedMS has for each label the time up to which its windows have closed. Before 0.15, that
+	// was EndMS.
+	ClosedMS []int64 `json:"closed_ms,omitempty"`
+}
+
+// FindClosed returns the time up to which a label's windows have closed.
+func (s *ServedTimes) FindClosed(label int) int64 {
+	if label < len(s.ClosedMS) {
+		return s.ClosedMS[label]
+	}
+	return s.EndMS
+}
 
 // ListGrowthFile lists a file below GrowthDir that the caller puts into the data set.
 func (w *Writer) ListGrowthFile(f StoredFile) { w.growth().Files = append(w.growth().Files, f.file()) }
@@ -96,21 +129,21 @@ func (m *Meta) GrowthKey() string {
 
 // Repeats tells whether an addition has made the same data set as an earlier one. If that has no
 // records at all, an earlier version may have written it, and the implicit ones are not compared.
-// Nor are the hashes of daily logs, if it has none. The hashes of their rows never are, since they
-// follow from the logs.
+// Nor are the hashes of daily logs, if it has none. The hashes of their rows and the copies of a
+// served log never are, since they follow from the logs.
 func (m *Meta) Repeats(earlier *Meta) bool {
 	isImplicit := func(f File) bool {
 		name := strings.TrimPrefix(f.Name, GrowthDir+"/")
 		return name == ImportedName || name == RestoredName || name == rankingName || strings.HasPrefix(name, RequestsDir+"/")
 	}
-	files := slices.DeleteFunc(slices.Clone(m.growthFiles()), isRowHashes)
+	files := slices.DeleteFunc(slices.Clone(m.growthFiles()), followsFromLogs)
 	if !slices.ContainsFunc(earlier.growthFiles(), isImplicit) {
 		files = slices.DeleteFunc(files, isImplicit)
 	}
 	if earlier.RecordKey(HashesName) == "" {
 		files = slices.DeleteFunc(files, func(f File) bool { return f.Name == GrowthDir+"/"+HashesName })
 	}
-	return m.Digest == earlier.Digest && earlier.Growth != nil && slices.Equal(files, slices.DeleteFunc(slices.Clone(earlier.growthFiles()), isRowHashes))
+	return m.Digest == earlier.Digest && earlier.Growth != nil && slices.Equal(files, slices.DeleteFunc(slices.Clone(earlier.growthFiles()), followsFromLogs))
 }
 
 func isMissing(err error) bool {

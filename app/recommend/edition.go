@@ -187,6 +187,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 		}
 	}()
 	next.Data, next.AsOfMS, next.digest = next.data.Dataset, next.data.asOfMS, next.data.digest
+	next.Stored = next.data.stored
 	if o.hasRanker() {
 		if err := next.Data.UseKeptRequests(ctx); err != nil {
 			return nil, open.WithStoreCode(fmt.Errorf("--data %s: %w", o.Data, err))

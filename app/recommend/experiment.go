@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/dataset/served/join"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/recommender/experiment"
@@ -62,8 +63,8 @@ func (o *ServeOptions) nameRankerFlag(arm int) string {
 }
 
 // OpenServed opens a served log for reading. The caller closes its store.
-func OpenServed(ctx context.Context, stores open.Stores, url string) (l *importer.ServedLog, err error) {
-	l = &importer.ServedLog{}
+func OpenServed(ctx context.Context, stores open.Stores, url string) (l *join.Log, err error) {
+	l = &join.Log{}
 	if open.IsLocal(url) {
 		if l.Dir, err = open.LocalPath(url); err != nil {
 			return nil, err
@@ -107,7 +108,7 @@ func makeServedFolders(dir string, e *edition) error {
 	if !open.IsLocal(e.places.data) {
 		mode = 0o700
 	}
-	for _, name := range []string{served.PagesDir, served.ActionsDir} {
+	for _, name := range []string{served.PagesDir, served.ActionsDir, served.StatusDir} {
 		path := filepath.Join(dir, name)
 		err := os.Mkdir(path, mode)
 		if err == nil {
@@ -137,15 +138,16 @@ func ReportExperiment(ctx context.Context, stores open.Stores, o ExperimentOptio
 		return nil, err
 	}
 	defer options.Log.Store.Close()
-	counts, err := importer.CountExperiment(ctx, options)
+	counts, err := join.CountExperiment(ctx, options)
 	if err != nil {
 		return nil, open.WithStoreCode(err)
 	}
 	return experiment.NewReport(counts, options.Windows, o.Waivers)
 }
 
-func (o *ExperimentOptions) parseFlags() (options importer.ExperimentOptions, err error) {
+func (o *ExperimentOptions) parseFlags() (options join.ExperimentOptions, err error) {
 	options.Experiment, options.IsUsable = o.Experiment, experiment.CanCompare
+	options.Now = time.Now()
 	if options.Windows, err = served.ParseWindows(o.Windows); err != nil {
 		return options, fmt.Errorf("--windows %w", err)
 	}

@@ -30,6 +30,7 @@ func TestServeAndReport(t *testing.T) {
 	meta, err := opener.ReadDataMeta(t.Context(), data)
 	noError(t, err)
 	const users = 60
+	then := time.Now().AddDate(0, 0, -2)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -37,8 +38,8 @@ func TestServeAndReport(t *testing.T) {
 		defer stop()
 		for u := range users {
 			for _, request := range [][2]string{
-				{"v1/recommend", `"actions": [], "count": 2, "candidates": ["item00001", "item00002"]`},
-				{"v1/actions", fmt.Sprintf(`"actions": [{"item": "item00002", "action": %q, "surface": %q}]`, meta.Types[0], meta.Surfaces[0])},
+				{"v1/recommend", fmt.Sprintf(`"time_ms": %d, "actions": [], "count": 2, "candidates": ["item00001", "item00002"]`, then.UnixMilli())},
+				{"v1/actions", fmt.Sprintf(`"actions": [{"item": "item00002", "time_ms": %d, "action": %q, "surface": %q}]`, then.UnixMilli()+1, meta.Types[0], meta.Surfaces[0])},
 			} {
 				body := fmt.Sprintf(`{"user": "u%d", "request": "r", %s}`, u, request[1])
 				answer, err := client.Post(strings.TrimSuffix(url, "/")+"/"+request[0], "application/json", strings.NewReader(body))
@@ -51,7 +52,7 @@ func TestServeAndReport(t *testing.T) {
 		}
 	}
 	noError(t, Serve(ctx, opener, o, slog.New(slog.DiscardHandler), visit, io.Discard))
-	for _, dir := range []string{served.PagesDir, served.ActionsDir} {
+	for _, dir := range []string{served.PagesDir, served.ActionsDir, served.StatusDir} {
 		if info, err := os.Stat(filepath.Join(o.Served, dir)); err != nil || info.Mode().Perm() != 0o700 {
 			t.Errorf("%s: %v, %v; want it as private as the data set", dir, info, err)
 		}
@@ -61,6 +62,11 @@ func TestServeAndReport(t *testing.T) {
 		t.Errorf("on the first day: %v", err)
 	}
 	flags.Until = time.Now().AddDate(0, 0, 3).Format(time.DateOnly)
+	tooLong := flags
+	tooLong.Windows = "chosen=3d:" + meta.Types[0]
+	if _, err := ReportExperiment(t.Context(), opener.Stores, tooLong); err == nil || !strings.Contains(err.Error(), "no window has closed") {
+		t.Errorf("with a window that ends tomorrow: %v", err)
+	}
 	report, err := ReportExperiment(t.Context(), opener.Stores, flags)
 	noError(t, err)
 	a, b := report.Labels[0].Arms[0], report.Labels[0].Arms[1]

@@ -1,6 +1,7 @@
 package recommend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,29 +29,41 @@ func EvaluateRanker(ctx context.Context, opener open.Opener, c *open.Checkpoint,
 	if e.model, err = fitToData(ctx, opener, c, data, warn); err != nil {
 		return nil, err
 	}
-	var unseen ranking.Selection
+	var trained []*fitted // whose days are left out
 	if o.Against != nil {
 		if e.old, err = fitToData(ctx, opener, o.Against, data, warn); err != nil {
 			return nil, fmt.Errorf("--against: %w", err)
 		}
-		unseen.FromMS = max(e.model.findRankerCut(), e.old.findRankerCut())
+		trained = []*fitted{e.model, e.old}
 	} else if !e.model.otherImport && !o.Waivers.Has(string(objection.TrainedDays)) {
-		unseen.FromMS = e.model.findRankerCut()
+		trained = []*fitted{e.model}
 	}
-	e.fromMS = unseen.FromMS
+	var unseen ranking.Selection
+	for _, f := range trained {
+		e.fromMS = max(e.fromMS, f.findRankerCut())
+	}
+	for l := 0; e.meta.Ranking != nil && l < len(e.meta.Ranking.Labels); l++ {
+		unseen.LabelFromMS = append(unseen.LabelFromMS, 0)
+		for _, f := range trained {
+			unseen.LabelFromMS[l] = max(unseen.LabelFromMS[l], f.ranker.FindLabelCut(l))
+		}
+	}
 	log, err := impressions.Open(ctx, data)
 	if err == nil {
 		defer func() { err = errors.Join(err, log.Close()) }()
 		e.shown, err = ranking.Load(ctx, log, unseen)
 	}
-	if errors.Is(err, ranking.ErrNoRequests) && unseen.FromMS > e.meta.Ranking.CutMS {
+	if errors.Is(err, ranking.ErrOpenWindows) && o.Against != nil {
+		return nil, cmp.Or(o.Waivers.Check(ranking.FindNoUsers(e.meta.Ranking.Labels)...), exitcode.With(exitcode.Input, err))
+	}
+	if errors.Is(err, ranking.ErrNoRequests) && e.fromMS > e.meta.Ranking.CutMS {
 		if o.Against == nil {
 			return nil, o.Waivers.Check(objection.TrainedDays.Object(
-				fmt.Sprintf("the ranker has trained on the impressions before %s, and the data set evaluates no later one", dataset.FormatTime(unseen.FromMS)),
+				fmt.Sprintf("the ranker has trained on the impressions before %s, and the data set evaluates no later one", dataset.FormatTime(e.fromMS)),
 				"use a data set with newer impressions after its --rank-cut, or train the ranker on this one"))
 		}
 		err = fmt.Errorf("one of the rankers has trained on the impressions before %s, and the data set evaluates no later one; "+
-			"want a data set with newer impressions after its --rank-cut", dataset.FormatTime(unseen.FromMS))
+			"want a data set with newer impressions after its --rank-cut", dataset.FormatTime(e.fromMS))
 	}
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", o.Data, err))
@@ -81,11 +94,13 @@ type rankerEvaluation struct {
 	meta       dataset.Meta
 	model, old *fitted // old may be nil
 	shown      *ranking.Impressions
-	fromMS     int64 // shown has no earlier impression
+	fromMS     int64  // no ranker has seen a later impression
+	isLearned  []bool // by label: a ranker that was scored has trained on it
 	dev        device.Device
 }
 
 func (e *rankerEvaluation) compare(ctx context.Context) (*ranking.Report, error) {
+	e.isLearned = make([]bool, len(e.meta.Ranking.Labels))
 	popular, err := e.shown.Popularity(ctx)
 	if err != nil {
 		return nil, err
@@ -94,7 +109,7 @@ func (e *rankerEvaluation) compare(ctx context.Context) (*ranking.Report, error)
 	if err != nil {
 		return nil, err
 	}
-	rankers := []ranking.Ranker{{Name: "popularity", Seeds: []*ranking.Scores{popular}, Plain: true}, {Name: "model", Seeds: scores[:1]}}
+	rankers := []ranking.Ranker{{Name: "popularity", Seeds: []*ranking.Scores{popular}, Plain: true}, {Name: ranking.ModelName, Seeds: scores[:1]}}
 	if len(scores) > 1 {
 		rankers = append(rankers, ranking.Ranker{Name: ranking.NightlyName, Seeds: scores[1:]})
 	}
@@ -105,12 +120,15 @@ func (e *rankerEvaluation) compare(ctx context.Context) (*ranking.Report, error)
 		}
 		rankers[0] = ranking.Ranker{Name: "old", Seeds: old}
 	}
+	if served := e.shown.ServedOrder(); served != nil {
+		rankers = append(rankers, ranking.Ranker{Name: served.Name, Seeds: []*ranking.Scores{served}, Plain: true})
+	}
 	report := e.shown.Compare(e.meta.Name, rankers...)
 	if leak := e.meta.FindLeak(e.model.Job.What.Ranker.User); leak != "" {
 		report.Notes = append(report.Notes, leak)
 	}
 	if e.old != nil {
-		report.Against = e.shown.CompareLosses(scores[0], rankers[0].Seeds[0])
+		report.Against = e.shown.CompareLosses(scores[0], rankers[0].Seeds[0], func(label int) bool { return !e.isLearned[label] })
 	} else if e.fromMS > e.meta.Ranking.CutMS {
 		report.Notes = append(report.Notes, fmt.Sprintf("the ranker has trained on the impressions before %s, so only the later ones are evaluated", dataset.FormatTime(e.fromMS)))
 	} else if e.model.findRankerCut() > e.meta.Ranking.CutMS {
@@ -133,6 +151,9 @@ func (e *rankerEvaluation) score(ctx context.Context, f *fitted, arrivals ...ran
 	r, err := e.shown.OpenRanker(ctx, ranker.Trained{What: f.Job.What, Inputs: f.ranker})
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("data set %s: %w", e.meta.Name, err))
+	}
+	for l := range e.isLearned {
+		e.isLearned[l] = e.isLearned[l] || r.Packer.Encoding().HasLearned(e.meta.Ranking, l)
 	}
 	if !r.Packer.Encoding().IsHourly() {
 		arrivals = arrivals[:1]

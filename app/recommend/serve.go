@@ -185,7 +185,7 @@ func (o *ServeOptions) useModels(ctx context.Context, opener open.Opener, warn i
 	defer func() { err = errors.Join(err, e.current.close()) }()
 	first := e.current
 	options := server.Options{
-		Data: first.Data, AsOfMS: first.AsOfMS, Model: first.Model, Rankers: first.Rankers, Experiment: o.design, Clock: o.chooseClock(),
+		Data: first.Data, Stored: first.Stored, AsOfMS: first.AsOfMS, Model: first.Model, Rankers: first.Rankers, Experiment: o.design, Clock: o.chooseClock(),
 		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload, Index: o.Index,
 		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, BlockedItems: o.BlockedItems, BlockedUsers: o.BlockedUsers,
 		Actions: o.Actions, ActionsMiB: o.ActionsMiB,

@@ -21,6 +21,7 @@ import (
 type present struct {
 	*dataset.Dataset
 	sample *dataset.Dataset // of the users, for the terms of the score
+	stored *dataset.Dataset // the same as Dataset, unless that is a copy with the late items
 	digest string           // of the stored data set
 	asOfMS int64
 	modes  filemodes.Modes // for the files that are made from it
@@ -61,7 +62,7 @@ func openPresent(ctx context.Context, opener open.Opener, dataURL, asOf string, 
 		return nil, err
 	}
 	m := data.Meta()
-	p := &present{Dataset: data, digest: m.Digest, modes: dataset.FindModes(data.Source()), closers: closers{closeData}}
+	p := &present{Dataset: data, stored: data, digest: m.Digest, modes: dataset.FindModes(data.Source()), closers: closers{closeData}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())

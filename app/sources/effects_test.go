@@ -113,7 +113,7 @@ var effects = slices.Concat(
 	changeWeights(sequencesJob.with("what.optimizer.name=sgd what.optimizer.momentum=0.5"), "what.optimizer.", "momentum=0.9", "nesterov=true"),
 	changeWeights(jobFile{text: "what: {data: data, steps: 1, shards: 1}"}, "what.", "task=rank"),
 	changeWeights(rankerJob, "what.ranker.", "past=4", "match=false", "tower=mean", "width=4", "heads=1", "layers=2",
-		"mask_hours=2000", "cross=1", "hidden=4", "dropout=0.5"),
+		"mask_hours=2000", "follow_rates=true", "cross=1", "hidden=4", "dropout=0.5"),
 	changeWeights(lineJob, "what.", "epochs=2", "program.config.first=1", "program.env.BIAS=1", "program.shuffle=none", "program.drop_last=true"),
 	changeWeights(streamJob, "what.program.", "columns=true", "shuffle_block=2"),
 	[]effect{

@@ -18,7 +18,9 @@ type setting struct {
 
 // settings has a row for each field and choice that Oldest cannot read. A job that uses one waits
 // for workers that can read it, and is refused while a coordinator cannot.
-var settings = []setting{}
+var settings = []setting{
+	{"what.ranker.follow_rates", "", V015},
+}
 
 // oldestCorrections are the values of what.program.corrections that Oldest can read.
 const oldestCorrections = job.EvaluatedAnnotations + " " + job.SetupSeed + " " + job.WorldSize + " " + job.Namesakes + " " +

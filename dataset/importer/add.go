@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/dataset/served/join"
 )
 
 // AddOptions are the options of Add. Those of Options that say how a log is read are the ones that
@@ -44,10 +45,14 @@ type AddOptions struct {
 	// DailyRequests is to Requests what DailyLogs is to Sources.
 	DailyRequests string
 
-	// Served has further impressions, up to the date Until. Windows define their labels, and the
-	// data set stores them.
-	Served  *ServedLog
+	// Served has further impressions, up to Until, which may then be a time too. Windows define
+	// their labels, and the data set stores them.
+	Served  *join.Log
 	Windows []served.Window
+	// SkipDays are dates whose impressions are left out, also those that the data set has already.
+	SkipDays []string
+
+	untilMS int64 // the first time after Until
 
 	// OpenEmbedder computes the user vectors of requests with the models that the data set keeps.
 	// Without it, rankers that read such vectors can be served on the result, but not trained.
@@ -74,7 +79,7 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 	if !(o.KeepDays >= 0 && o.KeepDays <= 36600) {
 		return meta, fmt.Errorf("keep-days %g: want 0 (for all) to 36600", o.KeepDays)
 	}
-	if err := cmp.Or(o.checkServed(), o.checkDailyLogs()); err != nil {
+	if err := cmp.Or(o.checkServed(), o.checkDailyLogs(), o.checkSkipDays()); err != nil {
 		return meta, err
 	}
 	if meta, err = dataset.ReadMeta(ctx, old); err != nil {
@@ -245,7 +250,7 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 		o.Sources = append(logs, o.Sources...)
 		db.joinedSources = len(logs)
 	}
-	db.hasDailyRequests = a.DailyRequests != ""
+	db.hasLaterImpressions = a.DailyRequests != "" || a.Served != nil
 	db.adding, db.timeFormat = true, cmp.Or(o.TimeFormat, a.options.FoundFormat)
 	hasRows, err := a.readActions(ctx, db, g)
 	if err != nil {
@@ -269,7 +274,7 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 	if err := db.loadItemFiles(ctx, o); err != nil {
 		return err
 	}
-	listed, err := db.queryTexts(ctx, a.listed)
+	listed, err := db.QueryTexts(ctx, a.listed)
 	if err != nil {
 		return err
 	}
@@ -313,12 +318,12 @@ func (a *addition) readActions(ctx context.Context, db *database, g *growth) (ha
 		}
 		db.decide(o, "rows", "0 read: the sources are empty, or no row satisfies the condition")
 		if db.staged != "" {
-			if err := db.exec(ctx, "DROP "+db.staged+" IF EXISTS staged"); err != nil {
+			if err := db.Exec(ctx, "DROP "+db.staged+" IF EXISTS staged"); err != nil {
 				return false, err
 			}
 		}
 	}
-	return false, db.exec(ctx, "CREATE OR REPLACE TABLE actions(u VARCHAR, t BIGINT, i VARCHAR, a VARCHAR, s VARCHAR, d FLOAT)",
+	return false, db.Exec(ctx, "CREATE OR REPLACE TABLE actions(u VARCHAR, t BIGINT, i VARCHAR, a VARCHAR, s VARCHAR, d FLOAT)",
 		"CREATE OR REPLACE TABLE visitors(u VARCHAR, n BIGINT)")
 }
 
@@ -356,7 +361,7 @@ func (a *addition) compareTimes(ctx context.Context, db *database) error {
 		coalesce(min(t) FILTER (pause > %[3]d), 0), coalesce(max(pause), 0), coalesce(arg_max(t, (pause, t)), 0)
 		FROM (SELECT t, t - greatest(lag(t, 1, %[1]d) OVER (ORDER BY t), %[1]d) AS pause FROM actions)`,
 		a.old.LastMS, a.old.FirstMS, longPause.Milliseconds())
-	if err := db.queryRow(ctx, query, &late, &early, &after, &longest, &afterLongest); err != nil {
+	if err := db.QueryRow(ctx, query, &late, &early, &after, &longest, &afterLongest); err != nil {
 		return err
 	}
 	if late > 0 {

@@ -64,7 +64,7 @@ func (s shop) add(t *testing.T, text string, o importer.AddOptions) (shop, error
 	if text != "" {
 		o.Sources = []string{put(t, "day.csv", text)}
 	}
-	o.Out, o.Now, o.Threads = filepath.Join(t.TempDir(), "next"), now, 1
+	o.Out, o.Now, o.Threads = filepath.Join(t.TempDir(), "next"), cmp.Or(o.Now, now), 1
 	if _, err := importer.Add(t.Context(), dataset.Dir(s.dir), o); err != nil {
 		if _, missing := os.Stat(o.Out); missing == nil {
 			t.Errorf("%s stays after: %v", o.Out, err)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -29,7 +30,7 @@ func adviseExpression(text string, have []column, err error) string {
 		}
 	}
 	if needsQuotes != "" {
-		return ". In an expression, this column's name needs double quotes: " + printable.Escape(quoteName(needsQuotes))
+		return ". In an expression, this column's name needs double quotes: " + printable.Escape(duck.QuoteName(needsQuotes))
 	}
 	field := missingField.FindStringSubmatch(err.Error())
 	if field == nil {

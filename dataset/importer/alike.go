@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // alikeSQL returns an expression with the same value for ids that people take for the same one,
@@ -37,7 +39,7 @@ func alikeGroupsSQL(table, known string) string {
 			SELECT id, %[2]s, %[3]s FROM %[1]s WHERE id < 'A' AND regexp_full_match(id, %[4]s) UNION ALL
 			SELECT id, %[2]s, regexp_replace(id, %[6]s, '\1\2') FROM %[1]s WHERE id < 'A' AND regexp_matches(id, %[6]s))
 		GROUP BY %[5]s HAVING min(id) <> max(id) AND NOT bool_and(known)`,
-		table, known, plain, quoteText(formattedNumber), alikeSQL("plain"), quoteText(markedText))
+		table, known, plain, duck.QuoteText(formattedNumber), alikeSQL("plain"), duck.QuoteText(markedText))
 }
 
 // describeAlike reports different ids that are alike. These ids stay as they are. Ids of the kind
@@ -56,7 +58,7 @@ func (db *database) describeAlike(ctx context.Context, o *Options, kinds ...stri
 	var kind, a, b string
 	var n int64
 	query := "SELECT kind, count(*), min(a), min_by(b, (a, b)) FROM (" + groups + ") GROUP BY kind ORDER BY kind DESC"
-	return db.queryRows(ctx, query, []any{&kind, &n, &a, &b}, func() error {
+	return db.QueryRows(ctx, query, []any{&kind, &n, &a, &b}, func() error {
 		db.decide(o, "alike", "%ss %q and %q may be the same one (groups of such %[1]ss: %[4]d); an expression such as %[5]s writes them in one way", kind, a, b, n, adviseAlike(a, b))
 		return nil
 	})
@@ -79,20 +81,20 @@ func adviseAlike(a, b string) string {
 // of each side is alike. kind is user or item, and what names the table.
 func (db *database) joinAlike(ctx context.Context, o *Options, kind, what, table, column string) error {
 	var missing bool
-	if err := db.queryRow(ctx, fmt.Sprintf("SELECT EXISTS (FROM %ss k ANTI JOIN %s x ON x.%s = k.id)", kind, table, column), &missing); err != nil || !missing {
+	if err := db.QueryRow(ctx, fmt.Sprintf("SELECT EXISTS (FROM %ss k ANTI JOIN %s x ON x.%s = k.id)", kind, table, column), &missing); err != nil || !missing {
 		return err
 	}
 	query := fmt.Sprintf(`CREATE OR REPLACE TABLE alike AS SELECT min(theirs) AS theirs, min(ours) AS ours FROM (
 			SELECT %[1]s AS key, NULL AS theirs, id AS ours FROM %[2]ss UNION ALL SELECT %[1]s, id, NULL FROM (SELECT DISTINCT %[4]s AS id FROM %[3]s WHERE %[4]s IS NOT NULL))
 		GROUP BY key HAVING count(theirs) = 1 AND count(ours) = 1 AND min(theirs) <> min(ours)`, alikeSQL("id"), kind, table, column)
-	if err := db.exec(ctx, query); err != nil {
+	if err := db.Exec(ctx, query); err != nil {
 		return err
 	}
 	var n int64
 	var theirs, ours string
-	if err := db.queryRow(ctx, "SELECT count(*), coalesce(min(theirs), ''), coalesce(min_by(ours, theirs), '') FROM alike", &n, &theirs, &ours); err != nil || n == 0 {
+	if err := db.QueryRow(ctx, "SELECT count(*), coalesce(min(theirs), ''), coalesce(min_by(ours, theirs), '') FROM alike", &n, &theirs, &ours); err != nil || n == 0 {
 		return err
 	}
 	db.decide(o, "alike", "%d %ss have another spelling in the %s, such as %q for %q, and are taken for the same ones", n, kind, what, theirs, ours)
-	return db.exec(ctx, fmt.Sprintf("UPDATE %[1]s SET %[2]s = ours FROM alike WHERE %[1]s.%[2]s = theirs", table, column))
+	return db.Exec(ctx, fmt.Sprintf("UPDATE %[1]s SET %[2]s = ours FROM alike WHERE %[1]s.%[2]s = theirs", table, column))
 }

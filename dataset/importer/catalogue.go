@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -75,7 +76,7 @@ func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.R
 
 // choosePositives checks the given positive types against the types in the data.
 func (db *database) choosePositives(ctx context.Context, o *Options) ([]string, error) {
-	types, err := db.queryTexts(ctx, "SELECT DISTINCT a FROM uses ORDER BY a")
+	types, err := db.QueryTexts(ctx, "SELECT DISTINCT a FROM uses ORDER BY a")
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func numberSQL(column, relation string) string {
 func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Meta, positive []string) error {
 	var quoted []string
 	for _, p := range positive {
-		quoted = append(quoted, quoteText(p))
+		quoted = append(quoted, duck.QuoteText(p))
 	}
 	where := fmt.Sprintf("WHERE t <= %d AND a IN (%s)", m.CutMS, strings.Join(quoted, ", "))
 	chosen := "uses " + where
@@ -120,7 +121,7 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 	if o.AllItems || o.Split == SplitLeaveOneOut {
 		chosen = "uses"
 	}
-	if err := db.exec(ctx, "CREATE TABLE items AS "+numberSQL("i", chosen)); err != nil {
+	if err := db.Exec(ctx, "CREATE TABLE items AS "+numberSQL("i", chosen)); err != nil {
 		return fmt.Errorf("make catalogue: %w", err)
 	}
 	if o.AllItems {
@@ -133,7 +134,7 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 			return err
 		}
 	}
-	err := db.exec(ctx,
+	err := db.Exec(ctx,
 		"CREATE TABLE types AS "+numberSQL("a", "uses SEMI JOIN items ON items.id = i"),
 		"CREATE TABLE surfaces AS "+numberSQL("s", "uses SEMI JOIN items ON items.id = i"))
 	if err != nil {
@@ -145,7 +146,7 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 	var left, latest int64
 	query := "SELECT count(*), coalesce(max(t), 0), (SELECT count(*) FROM sorted) FROM (FROM sorted" +
 		withoutRepeats(m) + ")"
-	if err := db.queryRow(ctx, query, &m.Actions, &latest, &left); err != nil {
+	if err := db.QueryRow(ctx, query, &m.Actions, &latest, &left); err != nil {
 		return err
 	}
 	if left == 0 {
@@ -174,7 +175,7 @@ func (db *database) addListedItems(ctx context.Context, o *Options) error {
 		return err
 	}
 	all := "(SELECT id FROM items UNION " + listedSQL(o.Items != "", o.Vectors != "") + ")"
-	return db.exec(ctx, "CREATE OR REPLACE TABLE items AS "+numberSQL("id", all))
+	return db.Exec(ctx, "CREATE OR REPLACE TABLE items AS "+numberSQL("id", all))
 }
 
 // describeLists reports items that are probably lists, such as N12 N7 N31.
@@ -183,7 +184,7 @@ func (db *database) describeLists(ctx context.Context, o *Options) error {
 	var example string
 	query := `SELECT count(*) FILTER (is_list), count(*), coalesce(min(id) FILTER (is_list), '') FROM (
 		SELECT id, regexp_full_match(id, '[A-Za-z]{0,4}[0-9]+([ ,;|][A-Za-z]{0,4}[0-9]+)+') AS is_list FROM items)`
-	if err := db.queryRow(ctx, query, &lists, &all, &example); err != nil || 2*lists <= all {
+	if err := db.QueryRow(ctx, query, &lists, &all, &example); err != nil || 2*lists <= all {
 		return err
 	}
 	db.decide(o, "lists", "is %q one item? %d of %d items look like lists; a query in the option sql makes a row for each element, with unnest(string_split(column, ' '))", example, lists, all)
@@ -197,7 +198,7 @@ func (db *database) describeUsers(ctx context.Context, o *Options) error {
 	var id string
 	query := `SELECT count(*), CAST(sum(n) AS BIGINT), quantile_disc(n, 0.5), max(n), min_by(id, (-n, id)),
 		(SELECT count(*) FROM visitors), (SELECT CAST(sum(n) AS BIGINT) FROM visitors) FROM users`
-	if err := db.queryRow(ctx, query, &users, &actions, &median, &most, &id, &before, &all); err != nil {
+	if err := db.QueryRow(ctx, query, &users, &actions, &median, &most, &id, &before, &all); err != nil {
 		return err
 	}
 	suspect := ""
@@ -210,14 +211,14 @@ func (db *database) describeUsers(ctx context.Context, o *Options) error {
 
 // readVocabularies reads the action types and surfaces.
 func (db *database) readVocabularies(ctx context.Context, o *Options, m *dataset.Meta, positive []string) (err error) {
-	if m.Types, err = db.queryTexts(ctx, "SELECT id FROM types ORDER BY idx"); err != nil {
+	if m.Types, err = db.QueryTexts(ctx, "SELECT id FROM types ORDER BY idx"); err != nil {
 		return err
 	}
 	for _, t := range m.Types {
 		m.Positive = append(m.Positive, slices.Contains(positive, t))
 	}
 	if o.Surface != "" {
-		if m.Surfaces, err = db.queryTexts(ctx, "SELECT id FROM surfaces ORDER BY idx"); err != nil {
+		if m.Surfaces, err = db.QueryTexts(ctx, "SELECT id FROM surfaces ORDER BY idx"); err != nil {
 			return err
 		}
 		if len(m.Surfaces) > maxSurfaces {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -57,10 +58,10 @@ func (db *database) bindColumn(ctx context.Context, option, text, relation strin
 		return "", "", fmt.Errorf("%s: %w", option, err)
 	}
 	if c, ok := findColumn(have, text); ok {
-		return quoteName(c.name), c.kind, nil
+		return duck.QuoteName(c.name), c.kind, nil
 	}
 	for _, c := range have {
-		hasField := strings.Contains(c.kind, text+" ") || strings.Contains(c.kind, quoteName(text))
+		hasField := strings.Contains(c.kind, text+" ") || strings.Contains(c.kind, duck.QuoteName(text))
 		if relation == "src" && identifier.MatchString(text) && hasField && strings.HasSuffix(c.kind, ")[]") {
 			return "", "", fmt.Errorf("%s %q: there is no such column; the columns are: %s. If the list %q has the rows, the option sql reads them: SELECT unnest(%[4]q, recursive := true) FROM src1",
 				option, text, columnNames(have), c.name)
@@ -97,7 +98,7 @@ func (db *database) createTypedView(ctx context.Context, name, relation string, 
 		if c.kind != "VARCHAR" || !strings.Contains(mentioned, strings.ToLower(c.name)) {
 			continue
 		}
-		column := quoteName(c.name)
+		column := duck.QuoteName(c.name)
 		typed, isTime, err := db.findType(ctx, relation, column)
 		if err != nil {
 			return nil, err
@@ -109,13 +110,13 @@ func (db *database) createTypedView(ctx context.Context, name, relation string, 
 			}
 		}
 		if isTime || t.isDigits {
-			added = append(added, presentSQL(column)+" AS "+quoteName(t.textName()))
+			added = append(added, presentSQL(column)+" AS "+duck.QuoteName(t.textName()))
 		} else if typed == "" {
 			var toMS string
 			if toMS, t.err = db.findTimes(ctx, relation, c.name); toMS == "" {
 				continue
 			}
-			added = append(added, "make_timestamp_ms("+toMS+") AS "+quoteName(t.timeName()))
+			added = append(added, "make_timestamp_ms("+toMS+") AS "+duck.QuoteName(t.timeName()))
 		}
 		if typed != "" {
 			replaced = append(replaced, typed+" AS "+column)
@@ -129,7 +130,7 @@ func (db *database) createTypedView(ctx context.Context, name, relation string, 
 		list = "* REPLACE (" + strings.Join(replaced, ", ") + ")"
 	}
 	list = strings.Join(append([]string{list}, added...), ", ")
-	return times, db.exec(ctx, "CREATE OR REPLACE VIEW "+name+" AS SELECT "+list+" FROM "+relation)
+	return times, db.Exec(ctx, "CREATE OR REPLACE VIEW "+name+" AS SELECT "+list+" FROM "+relation)
 }
 
 // presentSQL returns a text, or null if it stands for a missing value.
@@ -157,7 +158,7 @@ func (db *database) findType(ctx context.Context, relation, column string) (type
 	for i := range found {
 		to = append(to, &found[i])
 	}
-	if err := db.queryRow(ctx, "SELECT count("+value+"), "+strings.Join(counts, ", ")+" FROM "+relation, to...); err != nil {
+	if err := db.QueryRow(ctx, "SELECT count("+value+"), "+strings.Join(counts, ", ")+" FROM "+relation, to...); err != nil {
 		return "", false, err
 	}
 	for i, t := range types {
@@ -171,10 +172,10 @@ func (db *database) findType(ctx context.Context, relation, column string) (type
 // findTimes returns the expression that converts a text column to milliseconds since 1970, or "" if
 // most values are no dates. problem tells why the column cannot be compared with a time.
 func (db *database) findTimes(ctx context.Context, relation, name string) (toMS string, problem error) {
-	column := quoteName(name)
+	column := duck.QuoteName(name)
 	var isDate bool // of the first values
 	sample := "SELECT coalesce(bool_or(" + splitTimeSQL("v") + ".date <> ''), false) FROM (SELECT " + column + " AS v FROM " + relation + " WHERE NOT " + missingSQL("trim("+column+")") + " LIMIT 100)"
-	if err := db.queryRow(ctx, sample, &isDate); err != nil || !isDate {
+	if err := db.QueryRow(ctx, sample, &isDate); err != nil || !isDate {
 		return "", err
 	}
 	text, problem := db.replaceZones(ctx, relation, column)
@@ -191,7 +192,7 @@ func (db *database) findTimes(ctx context.Context, relation, name string) (toMS 
 	if strings.HasPrefix(db.timeFormat, "%") {
 		chosen = timeSQL(text, db.timeFormat)
 	}
-	if err := db.queryRow(ctx, "SELECT count("+presentSQL(column)+"), count("+chosen+") FROM "+relation, &all, &given); err != nil {
+	if err := db.QueryRow(ctx, "SELECT count("+presentSQL(column)+"), count("+chosen+") FROM "+relation, &all, &given); err != nil {
 		return "", err
 	}
 	if given > 0 && given >= best.rows {
@@ -204,7 +205,7 @@ func (db *database) findTimes(ctx context.Context, relation, name string) (toMS 
 	}
 	if best.rows < all && !db.skipBad && problem == nil {
 		var example string
-		if err := db.queryRow(ctx, "SELECT min("+presentSQL(column)+") FROM "+relation+" WHERE "+best.toMS+" IS NULL", &example); err != nil {
+		if err := db.QueryRow(ctx, "SELECT min("+presentSQL(column)+") FROM "+relation+" WHERE "+best.toMS+" IS NULL", &example); err != nil {
 			return "", err
 		}
 		problem = fmt.Errorf("%d of %d values of the column %s are no dates of the format %s, such as %q: correct them, or leave them out with the option skip-bad", all-best.rows, all, name, best.format, example)

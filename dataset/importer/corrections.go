@@ -162,7 +162,7 @@ func (db *database) hashActions(ctx context.Context, o *Options) (rows []rowHash
 		columns += ", d"
 	}
 	var text []byte
-	err = db.queryValues(ctx, "SELECT "+columns+" FROM actions", func(row []driver.Value) error {
+	err = db.QueryValues(ctx, "SELECT "+columns+" FROM actions", func(row []driver.Value) error {
 		text = appendValues(text[:0], row[1:]...)
 		rows = append(rows, hashRow(tagUser(row[0].(string)), text))
 		return nil
@@ -185,7 +185,7 @@ func (db *database) hashImpressions(ctx context.Context, t *shownTable) (rows []
 		}
 	}
 	var text []byte
-	err = db.queryValues(ctx, "SELECT "+columns+" FROM impressions", func(row []driver.Value) error {
+	err = db.QueryValues(ctx, "SELECT "+columns+" FROM impressions", func(row []driver.Value) error {
 		user := tagUser(row[0].(string))
 		text = appendValues(text[:0], row[2:firstFeature]...)
 		for labels := row[1].(int32); labels != 0; labels &= labels - 1 {

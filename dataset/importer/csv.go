@@ -12,6 +12,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // separatorLine is a first line such as sep=; which Excel writes and reads.
@@ -24,7 +26,7 @@ func (db *database) csvArguments(ctx context.Context, f *sourceFile, user argume
 		user = maps.Clone(user)
 		delete(user, "new_line")
 	}
-	all := arguments{"hive_types_autocast": "false", "compression": quoteText(f.compression)}
+	all := arguments{"hive_types_autocast": "false", "compression": duck.QuoteText(f.compression)}
 	if !user.has("ignore_errors") {
 		all["store_rejects"] = "true"
 	}
@@ -40,12 +42,12 @@ func (db *database) csvArguments(ctx context.Context, f *sourceFile, user argume
 		delete(format, "escape")
 	}
 	if excel := separatorLine.FindSubmatch(f.head); excel != nil && !user.has("skip") && !user.has("delim") {
-		format["skip"], format["delim"] = "1", quoteText(string(excel[1]))
+		format["skip"], format["delim"] = "1", duck.QuoteText(string(excel[1]))
 	}
 	maps.Copy(format, user)
 	head := firstLines(f.head, format)
 	if !format.has("delim") {
-		format["delim"] = quoteText(findDelimiter(head))
+		format["delim"] = duck.QuoteText(findDelimiter(head))
 	}
 	columns, err := db.readHeader(ctx, head, format)
 	if err != nil && strings.Contains(err.Error(), "not utf-8 encoded") {
@@ -81,7 +83,7 @@ func (db *database) readHeader(ctx context.Context, head []byte, format argument
 	nameRepeated(have, head)
 	var columns []string
 	for _, c := range have {
-		columns = append(columns, quoteText(c.name)+": 'VARCHAR'")
+		columns = append(columns, duck.QuoteText(c.name)+": 'VARCHAR'")
 	}
 	db.headers[key] = "{" + strings.Join(columns, ", ") + "}"
 	return db.headers[key], nil
@@ -178,8 +180,8 @@ func (db *database) checkQuotes(ctx context.Context, name string, calls []readCa
 			var example string
 			query := fmt.Sprintf(`SELECT count(*), count(*) FILTER (is_broken), coalesce(min(v) FILTER (is_broken), '') FROM (
 				SELECT v, len(v) - len(replace(v, %[1]s, '')) = %[2]d * (len(v) - len(replace(v, chr(10), ''))) AS is_broken FROM (SELECT %[3]s AS v FROM %[4]s) WHERE contains(v, chr(10)))`,
-				quoteText(delimiter), len(delimiter)*(len(columns)-1), column, name)
-			if err := db.queryRow(ctx, query, &texts, &broken, &example); err != nil {
+				duck.QuoteText(delimiter), len(delimiter)*(len(columns)-1), column, name)
+			if err := db.QueryRow(ctx, query, &texts, &broken, &example); err != nil {
 				return err
 			}
 			if 2*broken > texts {
@@ -202,7 +204,7 @@ func (db *database) findRejects(ctx context.Context) (*rejectedLines, error) {
 			SELECT file_path, line, min(error_message) AS message, coalesce(min(csv_line), '') AS text, 1 + len(text) - len(replace(text, chr(10), '')) AS lines
 			FROM reject_errors JOIN reject_scans USING (scan_id, file_id) WHERE trim(coalesce(csv_line, '-')) <> '' GROUP BY ALL)
 		ORDER BY file_path, line LIMIT 1`
-	if err := db.queryRows(ctx, query, []any{&r.path, &r.line, &r.message, &r.text, &r.lines}, func() error { return nil }); err != nil || r.lines == 0 {
+	if err := db.QueryRows(ctx, query, []any{&r.path, &r.line, &r.message, &r.text, &r.lines}, func() error { return nil }); err != nil || r.lines == 0 {
 		return nil, err
 	}
 	r.path = strings.TrimPrefix(r.path, db.copiesDir())
@@ -214,7 +216,7 @@ func (db *database) findRejects(ctx context.Context) (*rejectedLines, error) {
 // hasRejects tells whether DuckDB has its tables of rejected lines.
 func (db *database) hasRejects(ctx context.Context) (bool, error) {
 	var tables int
-	err := db.queryRow(ctx, "SELECT count(*) FROM duckdb_tables() WHERE table_name = 'reject_errors'", &tables)
+	err := db.QueryRow(ctx, "SELECT count(*) FROM duckdb_tables() WHERE table_name = 'reject_errors'", &tables)
 	return tables > 0, err
 }
 
@@ -223,7 +225,7 @@ func (db *database) forgetRejects(ctx context.Context) error {
 	if has, err := db.hasRejects(ctx); err != nil || !has {
 		return err
 	}
-	return db.exec(ctx, "DELETE FROM reject_errors")
+	return db.Exec(ctx, "DELETE FROM reject_errors")
 }
 
 // hasMixedLineEnds tells whether some lines of a text end with CR LF, and others with LF. DuckDB

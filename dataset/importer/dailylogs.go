@@ -51,7 +51,16 @@ func listAdded(logs []dailyLog) (paths []string) {
 // Reading years of logs would hold up a night, and corrections seldom come that late.
 const catchUpDays = 31
 
+// checkDailyLogs also sets o.untilMS, and replaces a time in o.Until by its date.
 func (o *AddOptions) checkDailyLogs() error {
+	if day, err := time.Parse(time.DateOnly, o.Until); err == nil {
+		o.untilMS = day.UnixMilli() + dayMS
+	} else if o.Served != nil {
+		if o.untilMS, err = ParseTime(o.Until); err != nil {
+			return fmt.Errorf("until %w", err)
+		}
+		o.Until = formatDay(o.untilMS - 1)
+	}
 	if _, err := time.Parse(time.DateOnly, o.FirstDay); o.FirstDay != "" && (err != nil || o.FirstDay > o.Until) {
 		return fmt.Errorf("first-day %q: expected a date such as 2025-04-21, with the option daily-logs, and not after until", o.FirstDay)
 	}
@@ -167,7 +176,8 @@ func (a *addition) chooseFromFolder(ctx context.Context, g *growth, folder strin
 		}
 	}
 	missing := record.listMissingDays(a.Until)
-	if len(missing) > 0 && missing[0] == a.Until && !hasLaterDay {
+	// The log of a day that is not over may still come.
+	if len(missing) > 0 && missing[0] == a.Until && !hasLaterDay && a.untilMS%dayMS == 0 {
 		return nil, fmt.Errorf("%s has no new log: expected a name that begins with %s; an empty file is a day without actions", folder, a.Until)
 	}
 	say("logs", "%d to add: %.500s", len(names), strings.Join(names, " "))

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -127,16 +128,16 @@ func (db *database) dropErased(ctx context.Context, g *growth) error {
 // deleteUsers deletes the rows of some users from a table with the column u, and counts both.
 func (db *database) deleteUsers(ctx context.Context, table string, isDeleted func(id string) bool) (rows int64, users int, err error) {
 	var quoted []string
-	err = db.queryValues(ctx, "SELECT u, count(*) FROM "+table+" GROUP BY u", func(row []driver.Value) error {
+	err = db.QueryValues(ctx, "SELECT u, count(*) FROM "+table+" WHERE u IS NOT NULL GROUP BY u", func(row []driver.Value) error {
 		if id := row[0].(string); isDeleted(id) {
-			quoted = append(quoted, quoteText(id))
+			quoted = append(quoted, duck.QuoteText(id))
 			rows += row[1].(int64)
 		}
 		return nil
 	})
 	for some := range slices.Chunk(quoted, idsAtATime) {
 		if err == nil {
-			err = db.exec(ctx, "DELETE FROM "+table+" WHERE u IN ("+strings.Join(some, ", ")+")")
+			err = db.Exec(ctx, "DELETE FROM "+table+" WHERE u IN ("+strings.Join(some, ", ")+")")
 		}
 	}
 	return rows, len(quoted), err

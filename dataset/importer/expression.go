@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // An expression sees a column of CSV and JSON files as text, numbers or times. Times are more than
@@ -109,7 +111,7 @@ func renameColumns(node any, as use, rename func(name string, as use) string) {
 // changes, or if DuckDB cannot parse it.
 func (db *database) rewriteExpression(ctx context.Context, text string, rename func(name string, as use) string) (string, error) {
 	var tree string
-	if err := db.queryRow(ctx, "SELECT CAST(json_serialize_sql("+quoteText("SELECT ("+text+"\n)")+") AS VARCHAR)", &tree); err != nil {
+	if err := db.QueryRow(ctx, "SELECT CAST(json_serialize_sql("+duck.QuoteText("SELECT ("+text+"\n)")+") AS VARCHAR)", &tree); err != nil {
 		return text, ctx.Err()
 	}
 	decoder := json.NewDecoder(strings.NewReader(tree))
@@ -131,7 +133,7 @@ func (db *database) rewriteExpression(ctx context.Context, text string, rename f
 	if err != nil {
 		return text, err
 	}
-	if err := db.queryRow(ctx, "SELECT json_deserialize_sql(CAST("+quoteText(string(edited))+" AS JSON))", &text); err != nil {
+	if err := db.QueryRow(ctx, "SELECT json_deserialize_sql(CAST("+duck.QuoteText(string(edited))+" AS JSON))", &text); err != nil {
 		return text, err
 	}
 	return strings.TrimPrefix(text, "SELECT "), nil

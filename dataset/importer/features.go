@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -170,7 +171,7 @@ func (db *database) readItemFeatures(ctx context.Context, o *Options, features [
 	if _, err := db.stageColumns(ctx, "item_rows", &optionColumn{otherwise: "true"}, columns); err != nil {
 		return fmt.Errorf("items: %w", err)
 	}
-	if err := db.exec(ctx, "CREATE TABLE listed_features AS FROM staged", "DROP "+db.staged+" staged"); err != nil {
+	if err := db.Exec(ctx, "CREATE TABLE listed_features AS FROM staged", "DROP "+db.staged+" staged"); err != nil {
 		return err
 	}
 	db.hasItemFeatures = true
@@ -184,7 +185,7 @@ func (db *database) groupItemFeatures(ctx context.Context, o *Options, features 
 	if !db.hasItemFeatures {
 		return nil
 	}
-	values := []string{wholeNumberSQL("id") + " AS key", "min(id) AS id"}
+	values := []string{duck.WholeNumberSQL("id") + " AS key", "min(id) AS id"}
 	for _, f := range features {
 		if !f.isInFile {
 			continue
@@ -200,7 +201,7 @@ func (db *database) groupItemFeatures(ctx context.Context, o *Options, features 
 		}
 		values = append(values, fmt.Sprintf("CASE WHEN min(%[1]s) = max(%[1]s) THEN min(%[1]s) END AS %[2]s", value, f.as))
 	}
-	return db.exec(ctx, "CREATE TABLE item_features AS SELECT "+strings.Join(values, ", ")+" FROM listed_features WHERE id IS NOT NULL GROUP BY key",
+	return db.Exec(ctx, "CREATE TABLE item_features AS SELECT "+strings.Join(values, ", ")+" FROM listed_features WHERE id IS NOT NULL GROUP BY key",
 		"DROP TABLE listed_features")
 }
 
@@ -208,7 +209,7 @@ func (db *database) checkItemFeature(ctx context.Context, o *Options, f *feature
 	var n int64
 	var example string
 	if f.isNumber {
-		if err := db.queryRow(ctx, fmt.Sprintf("SELECT count(%[1]s_bad), coalesce(min(%[1]s_bad), '') FROM listed_features", f.as), &n, &example); err != nil {
+		if err := db.QueryRow(ctx, fmt.Sprintf("SELECT count(%[1]s_bad), coalesce(min(%[1]s_bad), '') FROM listed_features", f.as), &n, &example); err != nil {
 			return err
 		}
 		if n > 0 && !o.SkipBad {
@@ -219,12 +220,15 @@ func (db *database) checkItemFeature(ctx context.Context, o *Options, f *feature
 		}
 	}
 	query := fmt.Sprintf("SELECT count(*), coalesce(min(id), '') FROM (SELECT id FROM listed_features GROUP BY id HAVING min(%[1]s) <> max(%[1]s))", value)
-	if err := db.queryRow(ctx, query, &n, &example); err != nil || n == 0 {
+	if err := db.QueryRow(ctx, query, &n, &example); err != nil || n == 0 {
 		return err
 	}
 	return fmt.Errorf("%s: %s: %d items have several values in %s, such as the item %q: want one value for each item, "+
 		"or the column in the impressions if it changes over time", f.option(), o.Items, n, f.name, example)
 }
+
+// unsentCategory is impressions.UnsentCategory in a query. Unicode reserves this code for such use.
+const unsentCategory = "\uFFFF"
 
 // featureReader converts the features in the rows of a query.
 type featureReader struct {
@@ -273,6 +277,10 @@ func (r *featureReader) appendRow(numbers []float32, rows []int32, values []driv
 				numbers[firstNumber+index] = x + 0 // which turns -0 into 0
 			}
 		case string:
+			if x == unsentCategory {
+				rows[firstRow+index] = impressions.UnsentCategory
+				continue
+			}
 			number, isSeen := r.numbers[x]
 			if !isSeen {
 				number = r.names.Add(spelling.Category(x))

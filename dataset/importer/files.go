@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"golang.org/x/text/encoding"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // format is a kind of file that the import reads.
@@ -126,7 +128,7 @@ func refuseTables(files []string) error {
 		for dir = filepath.Dir(dir); !seen[dir]; dir = filepath.Dir(dir) {
 			seen[dir] = true
 			for pattern, kind := range tables {
-				if found, err := filepath.Glob(filepath.Join(escapePattern(dir), pattern)); err != nil || len(found) > 0 {
+				if found, err := filepath.Glob(filepath.Join(duck.EscapePattern(dir), pattern)); err != nil || len(found) > 0 {
 					return errors.Join(err, fmt.Errorf("%s is in a table of %s, whose folder also has deleted or replaced rows: want an export of the table", file, kind))
 				}
 			}
@@ -153,11 +155,6 @@ func isHidden(path string) bool {
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
-}
-
-// escapePattern returns a pattern that matches only this path.
-func escapePattern(path string) string {
-	return strings.NewReplacer("[", "[[]", "*", "[*]", "?", "[?]").Replace(path)
 }
 
 // openSourceFile reads the head of a file, and finds its format and compression. It copies a file

@@ -46,6 +46,8 @@ type growth struct {
 	hashes    logHashes
 	rows      *rowRecord    // nil: the new data set gets none
 	served    *servedRecord // nil: none
+	// servedCopies is nil unless this addition reads the served log.
+	servedCopies *servedCopies
 
 	lateActions int // at the beginning of the pool, which the old data set has
 
@@ -87,7 +89,7 @@ func openGrowth(ctx context.Context, old *dataset.Dataset) (*growth, error) {
 	if err := errors.Join(old.ReadRecord(ctx, shownLogsName, &g.shownLogs), old.ReadRecord(ctx, dataset.HashesName, &g.hashes)); err != nil {
 		return nil, err
 	}
-	if err := old.ReadRecord(ctx, servedName, &g.served); err != nil {
+	if err := old.ReadRecord(ctx, dataset.ServedName, &g.served); err != nil {
 		return nil, err
 	}
 	if imported := old.Imported(); imported != nil {
@@ -153,6 +155,9 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 	if err == nil && g.rows != nil {
 		err = g.rows.writeTo(ctx, w, dir)
 	}
+	if err == nil && g.servedCopies != nil {
+		err = g.servedCopies.writeTo(w, dir, g.keepMS)
+	}
 	if err != nil {
 		return g.meta, errors.Join(err, w.Abort())
 	}
@@ -162,7 +167,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 
 // writeRecords writes what the next addition and a server need beside the listing.
 func (g *growth) writeRecords(w *dataset.Writer) error {
-	return errors.Join(w.Record(dataset.ImportedName, g.imported), w.Record(dataset.RestoredName, g.restored), w.Record(servedName, g.served),
+	return errors.Join(w.Record(dataset.ImportedName, g.imported), w.Record(dataset.RestoredName, g.restored), w.Record(dataset.ServedName, g.served),
 		w.Record(dataset.LogsName, g.logs), w.Record(shownLogsName, g.shownLogs), w.Record(dataset.HashesName, g.hashes))
 }
 

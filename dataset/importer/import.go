@@ -136,7 +136,7 @@ func (db *database) readSources(ctx context.Context, o *Options) error {
 // would fail on these, because the types of columns come from their values.
 func (db *database) requireRows(ctx context.Context, o *Options) error {
 	var hasRows bool
-	if err := db.queryRow(ctx, "SELECT EXISTS (FROM src)", &hasRows); err != nil || hasRows {
+	if err := db.QueryRow(ctx, "SELECT EXISTS (FROM src)", &hasRows); err != nil || hasRows {
 		return nil // the next query reports a damaged file
 	}
 	if _, _, err := db.bindColumn(ctx, "user", o.User, "src"); err != nil {

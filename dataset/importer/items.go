@@ -18,7 +18,7 @@ func (db *database) readItems(ctx context.Context, o *Options) ([]item, error) {
 	}
 	var out []item
 	var x item
-	err := db.queryRows(ctx, "SELECT items.id, coalesce(text, ''), coalesce(interest, '') FROM items LEFT JOIN described USING (id) ORDER BY idx",
+	err := db.QueryRows(ctx, "SELECT items.id, coalesce(text, ''), coalesce(interest, '') FROM items LEFT JOIN described USING (id) ORDER BY idx",
 		[]any{&x.id, &x.text, &x.interest}, func() error { out = append(out, x); return nil })
 	return out, err
 }
@@ -32,7 +32,7 @@ func (db *database) loadTexts(ctx context.Context, o *Options) error {
 	if o.Items != "" || len(o.ItemText) > 0 || o.Interest != "" {
 		return db.describeItems(ctx, o)
 	}
-	return db.exec(ctx, "CREATE TABLE described(id VARCHAR, text VARCHAR, interest VARCHAR)")
+	return db.Exec(ctx, "CREATE TABLE described(id VARCHAR, text VARCHAR, interest VARCHAR)")
 }
 
 // describeItems creates the table described(id, text, interest, texts, interests) with a row for
@@ -59,7 +59,7 @@ func (db *database) describeItems(ctx context.Context, o *Options) error {
 			count(*) FILTER (text <> '') OVER (PARTITION BY id) AS texts, row_number() OVER (PARTITION BY id ORDER BY text = '', n DESC, text, interest) AS place FROM (
 			SELECT id, text, interest, count(*) AS n FROM (SELECT %s AS id, concat_ws(' ', %s) AS text, coalesce(%s, '') AS interest FROM typed_items) GROUP BY ALL))
 		WHERE place = 1`, textSQL(columns[0].expression, columns[0].kind), strings.Join(parts, ", "), valueSQL(columns[1].expression, columns[1].kind))
-	if err := db.exec(ctx, query); err != nil {
+	if err := db.Exec(ctx, query); err != nil {
 		return fmt.Errorf("items: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
 	if err := db.noteDroppedInterests(ctx, o); err != nil {
@@ -74,7 +74,7 @@ func (db *database) describeItems(ctx context.Context, o *Options) error {
 	if err := db.compareItems(ctx, o); err != nil || o.Interest == "" {
 		return err
 	}
-	if err := db.exec(ctx, "CREATE TABLE interests AS SELECT DISTINCT interest AS id FROM described"); err != nil {
+	if err := db.Exec(ctx, "CREATE TABLE interests AS SELECT DISTINCT interest AS id FROM described"); err != nil {
 		return err
 	}
 	return db.describeAlike(ctx, o, "interest")
@@ -84,7 +84,7 @@ func (db *database) describeItems(ctx context.Context, o *Options) error {
 func (db *database) noteDroppedInterests(ctx context.Context, o *Options) error {
 	var items int64
 	var example, kept string
-	err := db.queryRow(ctx, `SELECT count(id), coalesce(min(id), ''), coalesce(arg_min(interest, id), '')
+	err := db.QueryRow(ctx, `SELECT count(id), coalesce(min(id), ''), coalesce(arg_min(interest, id), '')
 		FROM described WHERE interests > if(interest = '', 0, 1)`, &items, &example, &kept)
 	if err == nil && items > 0 {
 		db.decide(o, "interests", "%d items have rows with different interests, and keep only one: %q keeps %q; "+
@@ -98,7 +98,7 @@ func (db *database) noteDroppedInterests(ctx context.Context, o *Options) error 
 func (db *database) compareItems(ctx context.Context, o *Options) error {
 	var all, found, several int64
 	var missing, unused, example string
-	err := db.queryRow(ctx, `SELECT count(*), count(d.id), count(*) FILTER (texts > 1), coalesce(min(i.id) FILTER (d.id IS NULL), ''), coalesce(min(i.id) FILTER (texts > 1), ''),
+	err := db.QueryRow(ctx, `SELECT count(*), count(d.id), count(*) FILTER (texts > 1), coalesce(min(i.id) FILTER (d.id IS NULL), ''), coalesce(min(i.id) FILTER (texts > 1), ''),
 		(SELECT coalesce(min(d.id), '') FROM described d ANTI JOIN items i ON d.id = i.id) FROM items i LEFT JOIN described d ON d.id = i.id`, &all, &found, &several, &missing, &example, &unused)
 	switch {
 	case err != nil:

@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // jsonFormat returns the argument format of read_json. DuckDB finds the layout of a file by its
@@ -57,7 +59,7 @@ func (db *database) addJSONColumns(ctx context.Context, c *readCall) error {
 	var text string
 	call := readCall{function: "read_json_objects", arguments: c.arguments, files: files}
 	query := "SELECT if(count(*) = 0, '', coalesce(CAST(json_group_structure(json) AS VARCHAR), '{}')) FROM " + call.sql()
-	if err := db.queryRow(ctx, query, &text); err != nil {
+	if err := db.QueryRow(ctx, query, &text); err != nil {
 		return db.explainJSON(ctx, c, err)
 	}
 	if text == "" {
@@ -70,7 +72,7 @@ func (db *database) addJSONColumns(ctx context.Context, c *readCall) error {
 		}
 		path := files[0].path
 		query = "SELECT filename FROM " + call.sql() + " WHERE json_type(json) <> 'OBJECT' LIMIT 1"
-		if db.queryRow(ctx, query, &text) == nil {
+		if db.QueryRow(ctx, query, &text) == nil {
 			path = strings.TrimPrefix(text, db.copiesDir())
 		}
 		return fmt.Errorf("%s: want an object with named fields on each line", path)
@@ -82,7 +84,7 @@ func (db *database) addJSONColumns(ctx context.Context, c *readCall) error {
 			return fmt.Errorf("%s: the fields %q and %q differ only in the case of letters: rename one", files[0].path, other, name)
 		}
 		byName[strings.ToLower(name)] = name
-		columns = append(columns, quoteText(name)+": "+quoteText(textType(structure[name])))
+		columns = append(columns, duck.QuoteText(name)+": "+duck.QuoteText(textType(structure[name])))
 	}
 	c.arguments["columns"] = "{" + strings.Join(columns, ", ") + "}"
 	return nil
@@ -94,7 +96,7 @@ func textType(structure any) string {
 	case map[string]any:
 		var fields []string
 		for _, name := range slices.Sorted(maps.Keys(s)) {
-			fields = append(fields, quoteName(name)+" "+textType(s[name]))
+			fields = append(fields, duck.QuoteName(name)+" "+textType(s[name]))
 		}
 		if len(fields) > 0 {
 			return "STRUCT(" + strings.Join(fields, ", ") + ")"
@@ -140,13 +142,13 @@ func (db *database) explainJSON(ctx context.Context, c *readCall, err error) err
 func (db *database) nameBadLine(ctx context.Context, files []sourceFile, err error) error {
 	for _, f := range files {
 		lines := readCall{function: "read_csv", files: []sourceFile{f}, arguments: arguments{
-			"auto_detect": "false", "header": "false", "delim": "chr(1)", "quote": "''", "escape": "''", "columns": "{'line': 'VARCHAR'}", "hive_partitioning": "false", "compression": quoteText(f.compression),
+			"auto_detect": "false", "header": "false", "delim": "chr(1)", "quote": "''", "escape": "''", "columns": "{'line': 'VARCHAR'}", "hive_partitioning": "false", "compression": duck.QuoteText(f.compression),
 		}}
 		var n int64
 		var text string
 		query := "SELECT n, line FROM (SELECT row_number() OVER () AS n, line FROM " + lines.sql() + ") WHERE NOT json_valid(line) ORDER BY n LIMIT 1"
 		if db.inFileOrder(ctx, func() error {
-			return db.queryRows(ctx, query, []any{&n, &text}, func() error { return nil })
+			return db.QueryRows(ctx, query, []any{&n, &text}, func() error { return nil })
 		}) == nil && n > 0 {
 			if isSeveralObjects([]byte(text)) {
 				return fmt.Errorf("%s line %d has several objects: want a line break after each object, as from jq -c", f.path, n)

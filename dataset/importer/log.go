@@ -15,7 +15,7 @@ import (
 func (db *database) readPool(ctx context.Context, m *dataset.Meta, table, ids string) (*pool, error) {
 	p := newPool(nil)
 	query := "SELECT id, coalesce(text, ''), coalesce(interest, '') FROM (" + ids + ") LEFT JOIN described USING (id) ORDER BY id"
-	err := db.queryValues(ctx, query, func(row []driver.Value) error {
+	err := db.QueryValues(ctx, query, func(row []driver.Value) error {
 		p.addItem(dataset.Item{ID: row[0].(string), Text: row[1].(string), Interest: row[2].(string)}, false)
 		return nil
 	})
@@ -35,7 +35,7 @@ func (db *database) readPool(ctx context.Context, m *dataset.Meta, table, ids st
 		}
 		return name
 	}
-	return p, db.queryValues(ctx, "SELECT u, t, i, a, s::VARCHAR, "+duration+" FROM "+table, func(row []driver.Value) error {
+	return p, db.QueryValues(ctx, "SELECT u, t, i, a, s::VARCHAR, "+duration+" FROM "+table, func(row []driver.Value) error {
 		p.actions = append(p.actions, action{
 			share(row[0]), row[1].(int64), p.number[row[2].(string)], share(row[3]), share(row[4]), row[5].(float32),
 		})
@@ -48,7 +48,7 @@ func (db *database) readPool(ctx context.Context, m *dataset.Meta, table, ids st
 // theirs also then.
 func (db *database) readOwnVectors(ctx context.Context, p *pool, ids string) (unusable, err error) {
 	query := "SELECT id, v FROM vectors SEMI JOIN (" + ids + ") USING (id) WHERE v IS NOT NULL ORDER BY id, v"
-	err = db.queryValues(ctx, query, func(row []driver.Value) error {
+	err = db.QueryValues(ctx, query, func(row []driver.Value) error {
 		x, usable, zero := &p.items[p.number[row[0].(string)]], true, true
 		var vector []float32
 		for _, value := range row[1].([]any) {

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // knownName is an id that a data set has before an addition.
@@ -32,7 +34,7 @@ func (db *database) listNames(ctx context.Context, o *Options, g *growth, hasRow
 	if err := errors.Join(err, w.Flush(), f.Close()); err != nil {
 		return err
 	}
-	err = db.exec(ctx, `CREATE TABLE names AS FROM read_json(`+quoteText(escapePattern(path))+`,
+	err = db.Exec(ctx, `CREATE TABLE names AS FROM read_json(`+duck.QuoteText(duck.EscapePattern(path))+`,
 		format = 'newline_delimited', hive_partitioning = false, columns = {kind: 'VARCHAR', id: 'VARCHAR', settled: 'BOOLEAN'})`)
 	if old := g.old.Meta(); err == nil && hasRows {
 		err = db.unifySpellings(ctx, o, append(listPositive(&old), o.Positive...))
@@ -47,7 +49,7 @@ func (db *database) listNames(ctx context.Context, o *Options, g *growth, hasRow
 				SELECT id, true AS known, coalesce(settled, false) AS settled FROM names WHERE kind = '%[1]s'
 				UNION ALL SELECT %[2]s::VARCHAR, false, false FROM actions) GROUP BY id`, c[0], c[1]))
 	}
-	return db.exec(ctx, append(queries, "DROP TABLE names")...)
+	return db.Exec(ctx, append(queries, "DROP TABLE names")...)
 }
 
 // eachName calls use for the ids of the old data set, and for its items outside the catalogue.

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // decimalSQL returns a text with the decimal point of SQL, if the option csv names a decimal comma
@@ -23,7 +25,7 @@ func (db *database) decimalSQL(text string) string {
 		thousands = "."
 	}
 	return fmt.Sprintf("CASE WHEN regexp_full_match(%[1]s, %[2]s) THEN replace(replace(%[1]s, %[3]s, ''), %[4]s, '.') ELSE %[1]s END",
-		text, quoteText(numberPattern(point, thousands)), quoteText(thousands), quoteText(point))
+		text, duck.QuoteText(numberPattern(point, thousands)), duck.QuoteText(thousands), duck.QuoteText(point))
 }
 
 // numberPattern matches a number with a decimal mark and a separator of thousands.
@@ -42,12 +44,12 @@ func (db *database) findDecimalMark(ctx context.Context, f *feature, relation st
 	if !f.isNumber || c.kind != "VARCHAR" || db.csv.textOf("decimal_separator") != "," {
 		return nil
 	}
-	isLocal := fmt.Sprintf("regexp_full_match(v, %s)", quoteText(numberPattern(",", cmp.Or(db.csv.textOf("thousands"), "."))))
+	isLocal := fmt.Sprintf("regexp_full_match(v, %s)", duck.QuoteText(numberPattern(",", cmp.Or(db.csv.textOf("thousands"), "."))))
 	query := fmt.Sprintf(`SELECT coalesce(min(v) FILTER (contains(v, ',') AND %[1]s), ''),
 		coalesce(min(v) FILTER (contains(v, '.') AND NOT %[1]s AND TRY_CAST(v AS DOUBLE) IS NOT NULL), '') FROM (SELECT %[2]s AS v FROM %[3]s)`,
-		isLocal, quoteName(c.name), relation)
+		isLocal, duck.QuoteName(c.name), relation)
 	var withComma, withPoint string
-	if err := db.queryRow(ctx, query, &withComma, &withPoint); err != nil {
+	if err := db.QueryRow(ctx, query, &withComma, &withPoint); err != nil {
 		return err
 	}
 	if withComma != "" && withPoint != "" {
@@ -66,7 +68,7 @@ func (db *database) findDecimalMark(ctx context.Context, f *feature, relation st
 func (db *database) hasLeadingZeros(ctx context.Context, relation, column string) (has bool, err error) {
 	query := fmt.Sprintf(`SELECT coalesce(bool_and(regexp_full_match(v, '[0-9]+')) AND bool_or(len(v) > 1 AND starts_with(v, '0')), false)
 		FROM (SELECT %s AS v FROM %s)`, presentSQL(column), relation)
-	err = db.queryRow(ctx, query, &has)
+	err = db.QueryRow(ctx, query, &has)
 	return has, err
 }
 
@@ -77,17 +79,17 @@ func (db *database) adviseNumbers(ctx context.Context, err error, expression, vi
 	words := identifiers.FindAllString(strings.ToLower(expression), -1)
 	for _, c := range have {
 		name := strings.ToLower(c.name)
-		if c.kind != "VARCHAR" || !slices.Contains(words, name) && !slices.Contains(words, quoteName(name)) {
+		if c.kind != "VARCHAR" || !slices.Contains(words, name) && !slices.Contains(words, duck.QuoteName(name)) {
 			continue
 		}
 		var all, numbers int64
 		var example string
 		query := fmt.Sprintf(`SELECT count(v), count(*) FILTER (regexp_full_match(v, '[^0-9]{0,4}[0-9][0-9.,'' ]*[^0-9]{0,4}')),
-			coalesce(min(v) FILTER (TRY_CAST(v AS DOUBLE) IS NULL), '') FROM (SELECT %s AS v FROM %s)`, presentSQL(quoteName(c.name)), view)
-		if db.queryRow(ctx, query, &all, &numbers, &example) == nil && 2*numbers > all && example != "" {
+			coalesce(min(v) FILTER (TRY_CAST(v AS DOUBLE) IS NULL), '') FROM (SELECT %s AS v FROM %s)`, presentSQL(duck.QuoteName(c.name)), view)
+		if db.QueryRow(ctx, query, &all, &numbers, &example) == nil && 2*numbers > all && example != "" {
 			return fmt.Errorf("%w. The column %s is text, because %.60q is no number: the option csv with decimal_separator=',' "+
 				"reads 1.234,50, and with thousands=',' 1,234.50; for other signs, write CAST(replace(%[4]s, '$', '') AS DOUBLE)",
-				err, columnNames([]column{c}), example, quoteName(c.name))
+				err, columnNames([]column{c}), example, duck.QuoteName(c.name))
 		}
 	}
 	return err

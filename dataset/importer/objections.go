@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -49,38 +48,4 @@ func (w *rankingWriter) adviseShift(late *impressions.LabelLeak) string {
 	}
 	shift := w.o.RequestShift - time.Duration(late.FindOffset(.99))*time.Second
 	return fmt.Sprintf("if the clocks differ, correct the log with --time, and otherwise move the requests in front of these actions with --request-shift=%v", shift)
-}
-
-// leastExpected is the number of expected labels from which none at all is no chance. Even if the
-// day's true rate were half the usual one, that would happen less than once in a million days.
-const leastExpected = 30
-
-// checkVanishedLabels objects to each new day without a label that the old data set's rate expects.
-func (w *rankingWriter) checkVanishedLabels(ctx context.Context) error {
-	if !w.hasRows || w.source.Old == nil {
-		return nil
-	}
-	was := w.source.Old.Meta().Ranking
-	var found []objection.Objection
-	for l, rate := range was.LabelRates {
-		afterMS := w.table.oldLastMS
-		if w.table.checkedMS != nil {
-			afterMS = w.table.checkedMS[l]
-		}
-		query := fmt.Sprintf("SELECT min(t), count(*) FROM impressions WHERE t > %d AND l & (%d) = 0 GROUP BY t // %d HAVING bit_or(l) & %d = 0 ORDER BY 1",
-			afterMS, impressions.UnknownBit(l), dayMS, 1<<l)
-		var firstMS, rows int64
-		err := w.db.queryRows(ctx, query, []any{&firstMS, &rows}, func() error {
-			if expected := rate * float64(rows); expected >= leastExpected {
-				found = append(found, objection.VanishedLabel.ObjectTo(was.Labels[l],
-					fmt.Sprintf("none of the %d impressions of %s has this label, where the earlier days would give about %.0f", rows, formatDay(firstMS), expected),
-					"repair that day's impressions, or leave them out"))
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return w.o.Waivers.Check(found...)
 }

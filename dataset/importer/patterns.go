@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // findMatches lists the files and folders that match a pattern. Like a folder, a wildcard passes
@@ -81,7 +83,7 @@ func expandPattern(pattern string) (out []string, err error) {
 			if err != nil || !entry.IsDir() {
 				return err
 			}
-			matches, err := expandPattern(escapePattern(filepath.Clean(path)) + "/" + strings.TrimLeft(after, "/"))
+			matches, err := expandPattern(duck.EscapePattern(filepath.Clean(path)) + "/" + strings.TrimLeft(after, "/"))
 			out = append(out, matches...)
 			return err
 		}))

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // findPosition sets t.position, unless the data set has one and no option names another. The column
@@ -25,8 +26,8 @@ func (db *database) findPosition(ctx context.Context, o *Options, t *shownTable,
 	var present int64
 	var other string
 	query := fmt.Sprintf(`SELECT count(v), coalesce(min(v) FILTER (NOT regexp_full_match(v, '-?[0-9]{1,9}([.,]0{1,2})?')), '')
-		FROM (SELECT %s AS v FROM (SELECT DISTINCT CAST(%s AS VARCHAR) AS v FROM shown_rows))`, presentSQL("v"), quoteName(c.name))
-	if err := db.queryRow(ctx, query, &present, &other); err != nil {
+		FROM (SELECT %s AS v FROM (SELECT DISTINCT CAST(%s AS VARCHAR) AS v FROM shown_rows))`, presentSQL("v"), duck.QuoteName(c.name))
+	if err := db.QueryRow(ctx, query, &present, &other); err != nil {
 		return db.nameDamagedFile(ctx, err, t.reads...)
 	}
 	switch {

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -28,6 +29,8 @@ type rankingWriter struct {
 
 	// readServed creates the table impressions in place of readImpressions. It may be nil.
 	readServed func(context.Context) error
+
+	skipped []string // dates whose new impressions are left out
 
 	words *standin.Words // nil: texts do not place items
 	// findStored returns what an old data set of version 2 has of an item and does not owe to
@@ -74,6 +77,9 @@ func (w *rankingWriter) readTables(ctx context.Context, g *growth) error {
 		if err := db.dropUnwanted(ctx, t); err != nil {
 			return fmt.Errorf("requests: %w", err)
 		}
+		if err := w.leaveOutSkipped(ctx); err != nil {
+			return err
+		}
 	}
 	return db.groupItemFeatures(ctx, w.o, t.features)
 }
@@ -83,7 +89,7 @@ func (w *rankingWriter) findLastShown(ctx context.Context) (lastMS int64, err er
 	if !w.hasRows {
 		return math.MinInt64, nil
 	}
-	err = w.db.queryRow(ctx, fmt.Sprintf("SELECT coalesce(max(t), %d) FROM impressions", int64(math.MinInt64+1)), &lastMS)
+	err = w.db.QueryRow(ctx, fmt.Sprintf("SELECT coalesce(max(t), %d) FROM impressions", int64(math.MinInt64+1)), &lastMS)
 	return lastMS, err
 }
 
@@ -150,7 +156,7 @@ func (w *rankingWriter) eachItemFeatures(ctx context.Context, use func(string, [
 	reader := newFeatureReader(&w.source.Names, w.table.features, func(f *feature) bool { return f.isInFile })
 	var numbers []float32
 	var rows []int32
-	return w.db.queryValues(ctx, "SELECT id"+reader.columnsSQL()+" FROM item_features ORDER BY id", func(row []driver.Value) error {
+	return w.db.QueryValues(ctx, "SELECT id"+reader.columnsSQL()+" FROM item_features ORDER BY id", func(row []driver.Value) error {
 		numbers, rows = reader.appendRow(numbers[:0], rows[:0], row[1:])
 		return use(row[0].(string), numbers, rows)
 	})
@@ -168,7 +174,7 @@ func (w *rankingWriter) describeItems(ctx context.Context, m *dataset.Meta, item
 		}
 	}
 	if w.o.Items != "" {
-		err := w.db.queryValues(ctx, "SELECT id, text, interest FROM described WHERE id IS NOT NULL ORDER BY id", func(row []driver.Value) error {
+		err := w.db.QueryValues(ctx, "SELECT id, text, interest FROM described WHERE id IS NOT NULL ORDER BY id", func(row []driver.Value) error {
 			if x := byID[spelling.Canonical(row[0].(string))]; x != nil {
 				x.Text = cmp.Or(row[1].(string), x.Text)
 				x.Interest = cmp.Or(row[2].(string), x.Interest)
@@ -192,7 +198,7 @@ func (w *rankingWriter) describeItems(ctx context.Context, m *dataset.Meta, item
 
 // readVectors gives the items that have none yet their usable vectors from the table vectors.
 func (w *rankingWriter) readVectors(ctx context.Context, m *dataset.Meta, byID map[string]*dataset.Item) error {
-	ids, err := w.db.queryTexts(ctx, "SELECT DISTINCT id FROM vectors WHERE id IS NOT NULL AND v IS NOT NULL ORDER BY id")
+	ids, err := w.db.QueryTexts(ctx, "SELECT DISTINCT id FROM vectors WHERE id IS NOT NULL AND v IS NOT NULL ORDER BY id")
 	if err != nil {
 		return err
 	}
@@ -205,7 +211,7 @@ func (w *rankingWriter) readVectors(ctx context.Context, m *dataset.Meta, byID m
 		var quoted []string
 		for _, id := range some {
 			p.addItem(dataset.Item{ID: id}, false)
-			quoted = append(quoted, quoteText(id))
+			quoted = append(quoted, duck.QuoteText(id))
 		}
 		if _, err := w.db.readOwnVectors(ctx, p, "SELECT unnest(["+strings.Join(quoted, ", ")+"]) AS id"); err != nil {
 			return err
@@ -240,6 +246,9 @@ func (w *rankingWriter) report(s *impressions.Outcome) {
 	if s.LongRequests > 0 {
 		say("requests", "%d requests have more than %d items, up to %d, and are split; if they are several pages, name the page with the option request-id",
 			s.LongRequests, impressions.MaxItems, s.LongestRequest)
+	}
+	if s.Skipped > 0 {
+		say("requests", "removed from the data set: %d impressions by the option skip-day", s.Skipped)
 	}
 	if s.Erased+s.Expired > 0 {
 		say("requests", "removed from the data set: %d impressions of erased users, and %d by the option keep-days", s.Erased, s.Expired)

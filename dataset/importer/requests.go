@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 )
 
@@ -102,7 +103,7 @@ func (db *database) loadImpressions(ctx context.Context, o *Options, t *shownTab
 		return nil, err
 	}
 	var hasRows bool
-	if err := db.queryRow(ctx, "SELECT EXISTS (FROM shown_rows)", &hasRows); err == nil && !hasRows {
+	if err := db.QueryRow(ctx, "SELECT EXISTS (FROM shown_rows)", &hasRows); err == nil && !hasRows {
 		return nil, errNoRows
 	}
 	return db.describeColumns(ctx, "shown_rows")
@@ -116,7 +117,7 @@ func (db *database) loadQuery(ctx context.Context, sources []string) error {
 	if err != nil {
 		return err
 	}
-	err = db.exec(ctx, "CREATE TABLE shown_rows AS "+strings.TrimRight(string(text), "; \t\r\n"))
+	err = db.Exec(ctx, "CREATE TABLE shown_rows AS "+strings.TrimRight(string(text), "; \t\r\n"))
 	if err != nil && strings.Contains(err.Error(), "httpfs") {
 		return fmt.Errorf("%s: a query can read only local files: give the option requests the table on S3 itself, "+
 			"which is read with the log's options user, time and item", sources[0])
@@ -271,7 +272,7 @@ func (db *database) checkLaterColumns(ctx context.Context, t *shownTable, have [
 		}
 		var hasLater bool
 		query := fmt.Sprintf("SELECT EXISTS (FROM impressions WHERE t >= %d)", (f.afterMS/dayMS+1)*dayMS)
-		if err := db.queryRow(ctx, query, &hasLater); err != nil {
+		if err := db.QueryRow(ctx, query, &hasLater); err != nil {
 			return err
 		}
 		if hasLater {
@@ -381,11 +382,11 @@ func (db *database) leaveOutFuture(ctx context.Context, o *Options, t *shownTabl
 // leaveOut deletes the impressions that satisfy a condition, and counts them with a reason.
 func (db *database) leaveOut(ctx context.Context, t *shownTable, condition, reason string) error {
 	var n int64
-	if err := db.queryRow(ctx, "SELECT count(*) FROM impressions WHERE "+condition, &n); err != nil || n == 0 {
+	if err := db.QueryRow(ctx, "SELECT count(*) FROM impressions WHERE "+condition, &n); err != nil || n == 0 {
 		return err
 	}
 	t.leftOut = append(t.leftOut, fmt.Sprint(n, " ", reason))
-	return db.exec(ctx, "DELETE FROM impressions WHERE "+condition)
+	return db.Exec(ctx, "DELETE FROM impressions WHERE "+condition)
 }
 
 // labelSQL tells whether a text sets a label, or returns null if the text is neither a number nor
@@ -404,23 +405,17 @@ func (db *database) matchIDs(ctx context.Context, o *Options) error {
 		}
 	}
 	// Visitors are in no log, so 17.0 of one day must become the 17 of another.
-	return db.exec(ctx, `UPDATE impressions SET u = `+wholeNumberSQL("u")+` WHERE contains(u, '.0') AND u NOT IN (SELECT id FROM users)
+	return db.Exec(ctx, `UPDATE impressions SET u = `+duck.WholeNumberSQL("u")+` WHERE contains(u, '.0') AND u NOT IN (SELECT id FROM users)
 		AND NOT EXISTS (FROM (SELECT id FROM users UNION ALL SELECT u FROM impressions) WHERE contains(id, '.') AND regexp_full_match(id, '-?[0-9]+\.[0-9]*[1-9][0-9]*'))
 		AND NOT EXISTS (FROM users WHERE contains(id, '.0'))`)
 }
 
-// wholeNumberSQL is spelling.Canonical.
-func wholeNumberSQL(id string) string {
-	return fmt.Sprintf(`CASE WHEN regexp_full_match(%[1]s, '-?[0-9]+\.0+') AND NOT regexp_full_match(%[1]s, '-?[0-9]{1,3}\.000')
-		THEN split_part(%[1]s, '.', 1) ELSE %[1]s END`, id)
-}
-
 // dropRelation frees a table or a view.
 func (db *database) dropRelation(ctx context.Context, name string) error {
-	if db.exec(ctx, "DROP TABLE "+name) == nil {
+	if db.Exec(ctx, "DROP TABLE "+name) == nil {
 		return nil
 	}
-	return db.exec(ctx, "DROP VIEW "+name)
+	return db.Exec(ctx, "DROP VIEW "+name)
 }
 
 func isEmptyTable(err error) bool { return errors.Is(err, errNoRows) || errors.Is(err, errEmptyFile) }

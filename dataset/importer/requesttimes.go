@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // Log and impressions mostly come from one program, so an expression such as
@@ -25,12 +27,12 @@ func (db *database) findTimeForm(ctx context.Context, relation, name string) (ti
 		return "", err
 	}
 	c, _ := findColumn(have, name)
-	switch column := quoteName(c.name); c.kind {
+	switch column := duck.QuoteName(c.name); c.kind {
 	case "VARCHAR":
 		var isNumber, isZoned bool
 		x := splitTimeSQL("v")
 		query := "SELECT TRY_CAST(v AS DOUBLE) IS NOT NULL, " + x + ".zone || " + x + ".region || " + zoneLettersSQL("v") + " NOT IN ('', 'AM', 'PM') FROM (SELECT coalesce(min(" + presentSQL(column) + "), '') AS v FROM " + relation + ")"
-		if err := db.queryRow(ctx, query, &isNumber, &isZoned); err != nil {
+		if err := db.QueryRow(ctx, query, &isNumber, &isZoned); err != nil {
 			return "", err
 		}
 		if isNumber {
@@ -78,7 +80,7 @@ func (db *database) requestTime(ctx context.Context, relation, column string) (s
 		c := &optionColumn{option: "time", text: expression}
 		if err = db.bindColumns(ctx, "typed", []*optionColumn{c}, relation); err == nil {
 			var n int64
-			err = db.queryRow(ctx, "SELECT count("+c.expression+") FROM typed", &n)
+			err = db.QueryRow(ctx, "SELECT count("+c.expression+") FROM typed", &n)
 		}
 		if err == nil {
 			return expression, nil

@@ -179,7 +179,7 @@ func (r *rowRecord) writeTo(ctx context.Context, w *dataset.Writer, dir string) 
 		if temp, isFresh := r.fresh[name]; !isFresh {
 			err = r.shareOld(ctx, w, dir, r.old[name])
 		} else if temp != "" {
-			err = moveRows(w, dir, name, temp)
+			err = moveGrowthFile(w, dir, name, temp)
 		}
 		if err != nil {
 			return err
@@ -211,7 +211,7 @@ func (r *rowRecord) shareOld(ctx context.Context, w *dataset.Writer, dir string,
 	return nil
 }
 
-func moveRows(w *dataset.Writer, dir, name, temp string) error {
+func moveGrowthFile(w *dataset.Writer, dir, name, temp string) error {
 	to := filepath.Join(dir, name)
 	if err := cmp.Or(os.MkdirAll(filepath.Dir(to), 0o777), os.Rename(temp, to)); err != nil {
 		return err

@@ -85,7 +85,7 @@ func (db *database) markRows(ctx context.Context, table, columns string, faults 
 		}
 	}
 	columns += ", CAST(" + which + " ELSE 0 END AS USMALLINT) AS fault"
-	if err := db.exec(ctx, "CREATE TABLE "+table+" AS SELECT "+columns+" FROM timed"); err != nil {
+	if err := db.Exec(ctx, "CREATE TABLE "+table+" AS SELECT "+columns+" FROM timed"); err != nil {
 		return fmt.Errorf("read sources: %w", db.nameDamagedFile(ctx, err))
 	}
 	return nil
@@ -100,7 +100,7 @@ func (db *database) removeFaults(ctx context.Context, o *Options, table string, 
 	for i, f := range slices.Backward(faults) {
 		var occurs bool
 		if values, ok := ids[f.column]; ok {
-			if err := db.queryRow(ctx, "SELECT EXISTS (FROM "+values+" WHERE "+f.condition+")", &occurs); err != nil {
+			if err := db.QueryRow(ctx, "SELECT EXISTS (FROM "+values+" WHERE "+f.condition+")", &occurs); err != nil {
 				return 0, nil, err
 			}
 		}
@@ -111,7 +111,7 @@ func (db *database) removeFaults(ctx context.Context, o *Options, table string, 
 	found := make([]int64, len(faults)+1)
 	var n int64
 	var i int
-	err = db.queryRows(ctx, "SELECT "+which+", count(*) FROM "+table+" GROUP BY 1", []any{&i, &n}, func() error {
+	err = db.QueryRows(ctx, "SELECT "+which+", count(*) FROM "+table+" GROUP BY 1", []any{&i, &n}, func() error {
 		found[i] = n
 		read += n
 		return nil
@@ -139,11 +139,11 @@ func (db *database) removeFaults(ctx context.Context, o *Options, table string, 
 		skipped = append(skipped, fmt.Sprintf("%d with %s", n, f.what))
 	}
 	if len(skipped) > 0 {
-		if err := db.exec(ctx, "DELETE FROM "+table+" WHERE "+which+" <> 0"); err != nil {
+		if err := db.Exec(ctx, "DELETE FROM "+table+" WHERE "+which+" <> 0"); err != nil {
 			return 0, nil, err
 		}
 	}
-	return read, skipped, db.exec(ctx, "DROP "+db.staged+" staged")
+	return read, skipped, db.Exec(ctx, "DROP "+db.staged+" staged")
 }
 
 // convertRows creates the table actions(u, t, i, a, s), with t in milliseconds, and with d if there
@@ -192,7 +192,7 @@ func (db *database) convertRows(ctx context.Context, o *Options, format, kind st
 // groupActions creates two tables that answer most questions faster than the table actions:
 // visitors(u, n) and uses(i, a, s, t). n counts a group's actions, and t is their first time.
 func (db *database) groupActions(ctx context.Context) error {
-	return db.exec(ctx,
+	return db.Exec(ctx,
 		"CREATE OR REPLACE TABLE visitors AS SELECT u, count(*) AS n FROM actions GROUP BY u",
 		"CREATE OR REPLACE TABLE uses AS SELECT i, a, s, min(t) AS t FROM actions GROUP BY i, a, s")
 }
@@ -200,7 +200,7 @@ func (db *database) groupActions(ctx context.Context) error {
 // refuseRows names a value that cannot be imported, and its place.
 func (db *database) refuseRows(ctx context.Context, f *fault, n, total int64, reads []readCall) error {
 	var example string
-	if err := db.queryRow(ctx, "SELECT coalesce(min(CAST("+f.column+" AS VARCHAR)), '') FROM timed WHERE "+f.condition, &example); err != nil {
+	if err := db.QueryRow(ctx, "SELECT coalesce(min(CAST("+f.column+" AS VARCHAR)), '') FROM timed WHERE "+f.condition, &example); err != nil {
 		return err
 	}
 	return fmt.Errorf("%s: %d of %d rows have %s, such as %q%s: %s", f.option, n, total, f.what, example, db.findValue(ctx, reads, f.source, example), f.want)
@@ -212,7 +212,7 @@ var millisecondsName = regexp.MustCompile(`^\w*(_ms|Ms|[Mm]illi\w*)$`)
 func (db *database) describeDurations(ctx context.Context, o *Options) error {
 	var all, long int64
 	var longest float64
-	if err := db.queryRow(ctx, "SELECT count(*) FILTER (d > 0), count(*) FILTER (d > 3600), CAST(max(d) AS DOUBLE) FROM actions", &all, &long, &longest); err != nil {
+	if err := db.QueryRow(ctx, "SELECT count(*) FILTER (d > 0), count(*) FILTER (d > 3600), CAST(max(d) AS DOUBLE) FROM actions", &all, &long, &longest); err != nil {
 		return err
 	}
 	suspect := ""

@@ -20,6 +20,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/dataset/served/join"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -95,7 +96,7 @@ func drawTraffic(seed uint64) (tr traffic) {
 }
 
 // writeLog lets two servers log the rows of some time.
-func (tr traffic) writeLog(t *testing.T, dir string, fromMS, endMS int64) *importer.ServedLog {
+func (tr traffic) writeLog(t *testing.T, dir string, fromMS, endMS int64) *join.Log {
 	t.Helper()
 	store, err := file.Open(dir)
 	mustWork(t, err)
@@ -129,7 +130,7 @@ func (tr traffic) writeLog(t *testing.T, dir string, fromMS, endMS int64) *impor
 	}
 	post(len(tr.posted))
 	mustWork(t, errors.Join(servers[0].Close(), servers[1].Close()))
-	return &importer.ServedLog{Store: store, Dir: dir}
+	return &join.Log{Store: store, Dir: dir}
 }
 
 func mustWork(t *testing.T, err error) {
@@ -150,8 +151,23 @@ func (tr traffic) formatOwn(fromMS, endMS int64) string {
 }
 
 // judgeLabels applies the manual's rules to every pair of a page and an action. A label is 1, 0, or
-// ? while its window is open.
+// ? while its window is open. An own action at midnight has only a date.
 func (tr traffic) judgeLabels(endMS int64) map[*served.Page][]string {
+	findLatest := func(a served.Action) int64 {
+		if a.TimeMS%dayMS == 0 {
+			return a.TimeMS + dayMS - 1
+		}
+		return a.TimeMS
+	}
+	closedMS := endMS
+	if len(tr.own) > 0 {
+		closedMS = 0
+		for _, a := range tr.own {
+			if a.TimeMS < endMS {
+				closedMS = min(endMS, max(closedMS, findLatest(a)+1))
+			}
+		}
+	}
 	labels, isSeen := map[*served.Page][]string{}, map[string]bool{}
 	for _, p := range tr.pages {
 		isPreview := p.Shares == "" && slices.ContainsFunc(tr.pages, func(other *served.Page) bool {
@@ -162,22 +178,22 @@ func (tr traffic) judgeLabels(endMS int64) map[*served.Page][]string {
 		}
 	}
 	for _, w := range servedWindows {
-		isNear := func(a, b int64) bool { return max(a-b, b-a) < w.MS }
+		isNear := func(a served.Action, ms int64) bool { return max(a.TimeMS-ms, ms-findLatest(a)) < w.MS }
 		actions := slices.DeleteFunc(slices.Clone(tr.own), func(own served.Action) bool {
 			return slices.ContainsFunc(tr.posted, func(a served.Action) bool {
-				return a.TimeMS < endMS && a.User == own.User && a.Item == own.Item && a.Type == own.Type && isNear(a.TimeMS, own.TimeMS)
+				return a.TimeMS < endMS && a.User == own.User && a.Item == own.Item && a.Type == own.Type && isNear(own, a.TimeMS)
 			})
 		})
 		has := map[string]bool{}
 		for _, a := range slices.Concat(actions, tr.posted) {
 			var named, last *served.Page
 			for p := range labels {
-				if a.Type != w.Label || a.TimeMS >= endMS || !slices.Contains(p.Items, a.Item) || !isNear(a.TimeMS, p.TimeMS) {
+				if a.Type != w.Label || a.TimeMS >= endMS || !slices.Contains(p.Items, a.Item) || !isNear(a, p.TimeMS) {
 					continue
 				}
 				if p.Request == a.Request {
 					named = p
-				} else if p.User == a.User && p.TimeMS <= a.TimeMS && (last == nil || p.TimeMS > last.TimeMS) {
+				} else if p.User == a.User && p.TimeMS <= findLatest(a) && (last == nil || p.TimeMS > last.TimeMS) {
 					last = p
 				}
 			}
@@ -187,7 +203,7 @@ func (tr traffic) judgeLabels(endMS int64) map[*served.Page][]string {
 		}
 		for p, ofPage := range labels {
 			for i, item := range p.Items {
-				if p.TimeMS+w.MS > endMS {
+				if p.TimeMS+w.MS > closedMS {
 					ofPage[i] += "?"
 				} else {
 					ofPage[i] += map[bool]string{false: "0", true: "1"}[has[p.Request+item]]
@@ -232,7 +248,11 @@ func listImpressions(t *testing.T, s shop) (rows []string) {
 					labels += label
 				}
 				id, _, _ := log.Data().Item(int(item))
-				rows = append(rows, fmt.Sprintln(log.Data().User(int(r.User)).ID, r.TimeMS(), id, labels, r.Number(i, 0), r.Number(i, 1), r.Category(i, 0)))
+				row := []any{log.Data().User(int(r.User)).ID, r.TimeMS(), id, labels}
+				if _, categories := log.Ranking().ListColumns(); len(categories) > 0 {
+					row = append(row, r.Number(i, 0), r.Number(i, 1), r.Category(i, 0))
+				}
+				rows = append(rows, fmt.Sprintln(row...))
 			}
 		}
 	}
@@ -259,7 +279,7 @@ func importBeforeServing(t *testing.T) shop {
 	return importShop(t, o)
 }
 
-func servedOptions(log *importer.ServedLog, lastDay int) importer.AddOptions {
+func servedOptions(log *join.Log, lastDay int) importer.AddOptions {
 	o := importer.AddOptions{Served: log, Windows: servedWindows, Until: dateOfShopDay(lastDay)}
 	o.Numbers, o.Categories = []string{"Price"}, []string{"device"}
 	return o
@@ -274,7 +294,7 @@ func TestServedNights(t *testing.T) {
 	prompt, late := tr, traffic{pages: slices.DeleteFunc(slices.Clone(tr.pages), func(p *served.Page) bool { return !isLate(p) })}
 	prompt.pages = slices.DeleteFunc(slices.Clone(tr.pages), isLate)
 	nightly, lastDay := first, firstServedDay+servedDays-1
-	var log *importer.ServedLog
+	var log *join.Log
 	for day := firstServedDay; day <= lastDay; day++ {
 		fromMS, endMS := startOfShopDay(day), startOfShopDay(day+1)
 		log = prompt.writeLog(t, dir, fromMS, endMS)
@@ -294,7 +314,7 @@ func TestServedNights(t *testing.T) {
 		t.Errorf("a repeated night changes the digest")
 	}
 	withActions := first.mustAdd(t, tr.formatOwn(0, endMS), importer.AddOptions{})
-	atOnce := withActions.mustAdd(t, "", servedOptions(&importer.ServedLog{Store: log.Store}, lastDay))
+	atOnce := withActions.mustAdd(t, "", servedOptions(&join.Log{Store: log.Store}, lastDay))
 	want := tr.judgeRows(endMS)
 	expectImpressions(t, "at once, from copies", atOnce, want)
 
@@ -329,18 +349,9 @@ func TestServedUntilBeyondTheLog(t *testing.T) {
 		posted: slices.DeleteFunc(slices.Clone(tr.posted), func(a served.Action) bool { return a.TimeMS >= stopMS }),
 		own:    tr.own,
 	}
-	var newestMS int64
-	for _, p := range early.pages {
-		newestMS = max(newestMS, p.TimeMS)
-	}
-	for _, a := range slices.Concat(tr.posted, tr.own) {
-		if a.TimeMS < stopMS {
-			newestMS = max(newestMS, a.TimeMS)
-		}
-	}
 	log := tr.writeLog(t, dir, 0, stopMS)
 	ahead := first.mustAdd(t, tr.formatOwn(0, stopMS), servedOptions(log, lastDay))
-	expectImpressions(t, "ahead of the logs", ahead, tr.judgeRows(newestMS+1))
+	expectImpressions(t, "ahead of the logs", ahead, tr.judgeRows(stopMS))
 	if again := ahead.mustAdd(t, "", servedOptions(log, lastDay)); again.Meta().Digest != ahead.Meta().Digest {
 		t.Errorf("a repeated night changes the digest")
 	}

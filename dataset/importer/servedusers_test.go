@@ -10,16 +10,17 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
-	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/dataset/served/join"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 func countExperiment(t *testing.T, tr traffic, endMS int64) *served.ExperimentCounts {
 	t.Helper()
-	counts, err := importer.CountExperiment(t.Context(), importer.ExperimentOptions{
-		Log: tr.writeLog(t, t.TempDir(), 0, math.MaxInt64), Windows: servedWindows, EndMS: endMS,
+	counts, err := join.CountExperiment(t.Context(), join.ExperimentOptions{
+		Log: tr.writeLog(t, t.TempDir(), 0, math.MaxInt64), Windows: servedWindows, EndMS: endMS, Now: time.Now(),
 		IsUsable: func(p served.Period) bool { return p.Shares != "a=0,b=100" },
 	})
 	mustWork(t, err)

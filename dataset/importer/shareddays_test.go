@@ -14,7 +14,6 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
-	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
@@ -119,7 +118,7 @@ func TestLongRequestsAreSplit(t *testing.T) {
 	s.expectNote(t, "1 requests have more than 1000 items, up to 2500")
 	expectRows(t, s.Dataset, append(long, pagelog.SelectDays(pageRows, 3, 8)...))
 	for _, x := range openWindow(t, s.Dataset).examples {
-		if n := len(x.Labels()); n > impressions.MaxItems {
+		if n := len(x.Labels()); n > 50 {
 			t.Errorf("a request has %d items", n)
 		}
 	}

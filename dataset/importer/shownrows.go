@@ -21,7 +21,7 @@ import (
 func (w *rankingWriter) sortImpressions(ctx context.Context, features *featureFile) (err error) {
 	progress.Report(ctx, "sorting the impressions", 0, 0)
 	db, s := w.db, &w.source
-	err = db.exec(ctx,
+	err = db.Exec(ctx,
 		`CREATE TABLE shown_users AS SELECT CAST(row_number() OVER (ORDER BY substr(md5(u), 1, 16), u) - 1 AS INTEGER) AS idx, u AS id, n
 			FROM (SELECT u, count(*) AS n FROM impressions GROUP BY u)`,
 		"CREATE TABLE shown_items AS "+numberSQL("i", "impressions"),
@@ -29,22 +29,22 @@ func (w *rankingWriter) sortImpressions(ctx context.Context, features *featureFi
 	if err != nil {
 		return err
 	}
-	if s.Items, err = db.queryTexts(ctx, "SELECT id FROM shown_items ORDER BY idx"); err != nil {
+	if s.Items, err = db.QueryTexts(ctx, "SELECT id FROM shown_items ORDER BY idx"); err != nil {
 		return err
 	}
-	surfaces, err := db.queryTexts(ctx, "SELECT id FROM shown_surfaces ORDER BY idx")
+	surfaces, err := db.QueryTexts(ctx, "SELECT id FROM shown_surfaces ORDER BY idx")
 	if err != nil {
 		return err
 	}
 	w.surfaces = s.Names.AddAll(surfaces)
-	if err := db.exec(ctx, "SET preserve_insertion_order = true"); err != nil {
+	if err := db.Exec(ctx, "SET preserve_insertion_order = true"); err != nil {
 		return err
 	}
 	reader := newFeatureReader(&s.Names, w.table.features, func(f *feature) bool { return f.isShown })
 	if err := features.writeRows(ctx, db, reader); err != nil {
 		return err
 	}
-	return db.exec(ctx,
+	return db.Exec(ctx,
 		`CREATE TABLE shown AS SELECT users.idx AS u, t, items.idx AS i, surfaces.idx AS s, l, r, c, x.rowid AS place FROM impressions x
 			JOIN shown_users users ON users.id = x.u JOIN shown_items items ON items.id = x.i JOIN shown_surfaces surfaces ON surfaces.id = x.s
 			ORDER BY users.idx`,
@@ -71,7 +71,7 @@ func (f *featureFile) writeRows(ctx context.Context, db *database, reader *featu
 		return err
 	}
 	var end int64
-	if err := db.queryRow(ctx, "SELECT coalesce(max(rowid) + 1, 0) FROM impressions", &end); err != nil {
+	if err := db.QueryRow(ctx, "SELECT coalesce(max(rowid) + 1, 0) FROM impressions", &end); err != nil {
 		return err
 	}
 	step := int64(valuesAtATime / (f.numbers + f.categories + 3))
@@ -81,7 +81,7 @@ func (f *featureFile) writeRows(ctx context.Context, db *database, reader *featu
 	for first := int64(0); first < end; first += step {
 		progress.Report(ctx, "reading the features: impressions", int(first), int(end))
 		query := fmt.Sprintf("SELECT rowid%s FROM impressions WHERE rowid >= %d AND rowid < %d", reader.columnsSQL(), first, first+step)
-		err := db.queryValues(ctx, query, func(row []driver.Value) error {
+		err := db.QueryValues(ctx, query, func(row []driver.Value) error {
 			numbers, rows = reader.appendRow(numbers[:0], rows[:0], row[1:])
 			record := block[(row[0].(int64)-first)*int64(len(f.record)):]
 			copy(record[copy(record, littleendian.Bytes(numbers)):], littleendian.Bytes(rows))
@@ -128,7 +128,7 @@ func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile
 	var rows userRows
 	for _, c := range chunks {
 		between := fmt.Sprintf("BETWEEN %d AND %d", c.first, c.last)
-		ids, err := w.db.queryTexts(ctx, "SELECT id FROM shown_users WHERE idx "+between+" ORDER BY idx")
+		ids, err := w.db.QueryTexts(ctx, "SELECT id FROM shown_users WHERE idx "+between+" ORDER BY idx")
 		if err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (w *rankingWriter) eachShownUser(ctx context.Context, features *featureFile
 			}
 			return use(ids[current-c.first], shown)
 		}
-		err = w.db.queryValues(ctx, "SELECT u, t, i, s, l, r, c, place FROM shown WHERE u "+between, func(row []driver.Value) error {
+		err = w.db.QueryValues(ctx, "SELECT u, t, i, s, l, r, c, place FROM shown WHERE u "+between, func(row []driver.Value) error {
 			if user := int(row[0].(int32)); user != current {
 				if err := endUser(); err != nil {
 					return err
@@ -172,7 +172,7 @@ func (w *rankingWriter) listWindows(ctx context.Context, between string, count i
 	var windows []*impressions.Window
 	query := "SELECT id IN (SELECT id FROM users) FROM shown_users WHERE idx " + between + " ORDER BY idx"
 	none := &impressions.Window{}
-	err := w.db.queryValues(ctx, query, func(row []driver.Value) error {
+	err := w.db.QueryValues(ctx, query, func(row []driver.Value) error {
 		if hasActions := row[0].(bool); hasActions {
 			windows = append(windows, &w.source.Window)
 		} else {

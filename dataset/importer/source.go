@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 var errEmptyFile = errors.New("the file is empty")
@@ -27,7 +29,7 @@ func (c *readCall) sql() string {
 func (c *readCall) pathsSQL() string {
 	var paths []string
 	for _, f := range c.files {
-		paths = append(paths, quoteText(escapePattern(cmp.Or(f.copy, f.path))))
+		paths = append(paths, duck.QuoteText(duck.EscapePattern(cmp.Or(f.copy, f.path))))
 	}
 	return "[" + strings.Join(paths, ", ") + "]"
 }
@@ -53,7 +55,7 @@ func (db *database) ownColumns(ctx context.Context, c *readCall) (columns []stri
 	fromFolders := partitionKeys(c.files[0].path)
 	for _, column := range have {
 		if !slices.Contains(fromFolders, column.name) {
-			columns = append(columns, quoteName(column.name))
+			columns = append(columns, duck.QuoteName(column.name))
 		}
 	}
 	return columns, err
@@ -88,7 +90,7 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 				return nil, err
 			}
 		case formatJSON:
-			call.function, call.arguments = "read_json", arguments{"format": jsonFormat(f.head, o.SkipBad), "compression": quoteText(f.compression), "hive_types_autocast": "false"}
+			call.function, call.arguments = "read_json", arguments{"format": jsonFormat(f.head, o.SkipBad), "compression": duck.QuoteText(f.compression), "hive_types_autocast": "false"}
 		}
 		f.head = nil // a folder may have thousands of files
 		i := slices.IndexFunc(calls, func(c readCall) bool {
@@ -202,7 +204,7 @@ func (db *database) createRows(ctx context.Context, name string, calls []readCal
 	if err := db.forgetRejects(ctx); err != nil {
 		return nil, err
 	}
-	if err := db.exec(ctx, "CREATE OR REPLACE "+kind+" "+name+" AS "+strings.Join(parts, " UNION ALL BY NAME ")); err != nil {
+	if err := db.Exec(ctx, "CREATE OR REPLACE "+kind+" "+name+" AS "+strings.Join(parts, " UNION ALL BY NAME ")); err != nil {
 		return nil, err
 	}
 	return db.findRejects(ctx)
@@ -240,24 +242,24 @@ func (db *database) scanFiles(ctx context.Context, o *Options, reads []readCall,
 	}
 	var groups, threads int
 	query := "SELECT num_row_groups, current_setting('threads') FROM parquet_file_metadata(" + reads[0].pathsSQL() + ")"
-	if err := db.queryRow(ctx, query, &groups, &threads); err != nil || groups > 1 {
+	if err := db.QueryRow(ctx, query, &groups, &threads); err != nil || groups > 1 {
 		return f() // which has the better message for a damaged file
 	}
-	if err := db.exec(ctx, "SET threads = 1"); err != nil {
+	if err := db.Exec(ctx, "SET threads = 1"); err != nil {
 		return err
 	}
 	if err := f(); err != nil {
 		return err
 	}
-	return db.exec(ctx, fmt.Sprint("SET threads = ", threads))
+	return db.Exec(ctx, fmt.Sprint("SET threads = ", threads))
 }
 
 // inFileOrder runs queries that number the rows of a file.
 func (db *database) inFileOrder(ctx context.Context, f func() error) error {
-	if err := db.exec(ctx, "SET preserve_insertion_order = true"); err != nil {
+	if err := db.Exec(ctx, "SET preserve_insertion_order = true"); err != nil {
 		return err
 	}
-	defer db.exec(ctx, fmt.Sprint("SET preserve_insertion_order = ", db.keepsOrder))
+	defer db.Exec(ctx, fmt.Sprint("SET preserve_insertion_order = ", db.keepsOrder))
 	return f()
 }
 
@@ -294,13 +296,13 @@ func (db *database) findValue(ctx context.Context, reads []readCall, column, val
 					first++
 				}
 				for _, h := range have {
-					lines += " + len(coalesce(" + quoteName(h.name) + ", '')) - len(replace(coalesce(" + quoteName(h.name) + ", ''), chr(10), ''))"
+					lines += " + len(coalesce(" + duck.QuoteName(h.name) + ", '')) - len(replace(coalesce(" + duck.QuoteName(h.name) + ", ''), chr(10), ''))"
 				}
 			}
 			var n int64
 			query := fmt.Sprintf(`SELECT CAST(n AS BIGINT) FROM (SELECT %s AS v, %d + sum(1 + %s) OVER (ROWS UNBOUNDED PRECEDING) - 1 - (%s) AS n FROM %s)
-				WHERE coalesce(trim(CAST(v AS VARCHAR)), '') = %s ORDER BY n LIMIT 1`, quoteName(found.name), first, lines, lines, one.sql(), quoteText(value))
-			err = db.inFileOrder(ctx, func() error { return db.queryRows(ctx, query, []any{&n}, func() error { return nil }) })
+				WHERE coalesce(trim(CAST(v AS VARCHAR)), '') = %s ORDER BY n LIMIT 1`, duck.QuoteName(found.name), first, lines, lines, one.sql(), duck.QuoteText(value))
+			err = db.inFileOrder(ctx, func() error { return db.QueryRows(ctx, query, []any{&n}, func() error { return nil }) })
 			if err == nil && n > 0 {
 				return fmt.Sprintf(" in %s %s %d", f.path, unit, n)
 			}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 func TestOneThreadScansOneRowGroup(t *testing.T) {
@@ -19,11 +21,11 @@ func TestOneThreadScansOneRowGroup(t *testing.T) {
 		}
 		const threads = "SELECT current_setting('threads')"
 		var during, after int
-		write := fmt.Sprintf("COPY (FROM range(%d)) TO %s (ROW_GROUP_SIZE 2048)", rows, quoteText(path))
-		err = errors.Join(db.exec(ctx, write), db.loadSources(ctx, o))
-		scan := func() error { return db.queryRow(ctx, threads, &during) }
+		write := fmt.Sprintf("COPY (FROM range(%d)) TO %s (ROW_GROUP_SIZE 2048)", rows, duck.QuoteText(path))
+		err = errors.Join(db.Exec(ctx, write), db.loadSources(ctx, o))
+		scan := func() error { return db.QueryRow(ctx, threads, &during) }
 		err = errors.Join(err, db.scanFiles(ctx, o, db.reads, scan))
-		if err = errors.Join(err, db.queryRow(ctx, threads, &after), db.close()); err != nil {
+		if err = errors.Join(err, db.QueryRow(ctx, threads, &after), db.close()); err != nil {
 			t.Fatal(err)
 		}
 		if during != want || after != 3 {

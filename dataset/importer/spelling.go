@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // Most ids that are alike are only reported (alike.go). Two kinds are rewritten in the table
@@ -14,7 +16,7 @@ import (
 
 // unifySpellings rewrites both kinds. It needs the tables of groupActions, and renews them.
 func (db *database) unifySpellings(ctx context.Context, o *Options, positive []string) error {
-	if err := db.exec(ctx, "CREATE TABLE IF NOT EXISTS names(kind VARCHAR, id VARCHAR)"); err != nil {
+	if err := db.Exec(ctx, "CREATE TABLE IF NOT EXISTS names(kind VARCHAR, id VARCHAR)"); err != nil {
 		return err
 	}
 	before := len(db.decisions)
@@ -35,7 +37,7 @@ func (db *database) unifySpellings(ctx context.Context, o *Options, positive []s
 func (db *database) unifyWholeNumbers(ctx context.Context, o *Options, kind, column, table string) error {
 	ids := fmt.Sprintf("(SELECT id, true AS known FROM names WHERE kind = '%s' UNION ALL SELECT %s::VARCHAR, false FROM %s)", kind, column, table)
 	var hasPoints bool
-	if err := db.queryRow(ctx, "SELECT EXISTS (FROM "+ids+" WHERE contains(id, '.0'))", &hasPoints); err != nil || !hasPoints {
+	if err := db.QueryRow(ctx, "SELECT EXISTS (FROM "+ids+" WHERE contains(id, '.0'))", &hasPoints); err != nil || !hasPoints {
 		return err
 	}
 	// A new number gets the ending of the data set's numbers, or else the shortest one.
@@ -56,7 +58,7 @@ func (db *database) unifyPositives(ctx context.Context, o *Options, positive []s
 	}
 	var quoted []string
 	for _, p := range slices.Compact(slices.Sorted(slices.Values(positive))) {
-		quoted = append(quoted, quoteText(p))
+		quoted = append(quoted, duck.QuoteText(p))
 	}
 	return db.respell(ctx, o, "type", "a", fmt.Sprintf(`SELECT a AS id, min(p) AS spelling
 		FROM (SELECT DISTINCT a FROM uses), (SELECT unnest([%s]) AS p)
@@ -67,7 +69,7 @@ func (db *database) unifyPositives(ctx context.Context, o *Options, positive []s
 
 // respell rewrites a column by a query with the columns id and spelling, and reports that.
 func (db *database) respell(ctx context.Context, o *Options, kind, column, query string) error {
-	err := db.exec(ctx, fmt.Sprintf(`CREATE OR REPLACE TABLE spellings AS SELECT DISTINCT * FROM (%s)
+	err := db.Exec(ctx, fmt.Sprintf(`CREATE OR REPLACE TABLE spellings AS SELECT DISTINCT * FROM (%s)
 		WHERE id <> spelling AND id NOT IN (SELECT id FROM names WHERE kind = '%s')`, query, kind))
 	if err != nil {
 		return err
@@ -75,9 +77,9 @@ func (db *database) respell(ctx context.Context, o *Options, kind, column, query
 	var n int64
 	var id, spelling string
 	query = "SELECT count(*), coalesce(min(id), ''), coalesce(min_by(spelling, id), '') FROM spellings"
-	if err := db.queryRow(ctx, query, &n, &id, &spelling); err != nil || n == 0 {
+	if err := db.QueryRow(ctx, query, &n, &id, &spelling); err != nil || n == 0 {
 		return err
 	}
 	db.decide(o, "alike", "%ss such as %q are read as %q (rewritten %[1]ss: %[4]d); to keep them apart, give them another name with an expression", kind, id, spelling, n)
-	return db.exec(ctx, fmt.Sprintf("UPDATE actions SET %[1]s = spelling FROM spellings WHERE %[1]s = spellings.id", column))
+	return db.Exec(ctx, fmt.Sprintf("UPDATE actions SET %[1]s = spelling FROM spellings WHERE %[1]s = spellings.id", column))
 }

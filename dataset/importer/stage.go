@@ -6,13 +6,16 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
+	"github.com/ringleader-dev/ringleader/dataset/served/join"
 )
 
 // optionPrefix begins the names of columns that views add to those of the sources.
 const optionPrefix = "option "
 
 // onlyType is the type of all actions of a log without a column for it.
-const onlyType = "action"
+const onlyType = join.OnlyType
 
 // optionColumn is an option that names a column or an expression.
 type optionColumn struct {
@@ -38,10 +41,10 @@ func (db *database) stageRows(ctx context.Context, o *Options, relation string, 
 	user := &optionColumn{as: "u", option: "user", text: o.User, isID: true}
 	timeKind, err = db.stageColumns(ctx, relation, where, append([]*optionColumn{
 		user, {as: "t", option: "time", text: o.Time}, {as: "i", option: "item", text: o.Item, isID: true},
-		{as: "a", option: "action", text: o.Action, otherwise: quoteText(onlyType)}, {as: "d", option: "duration", text: o.Duration, otherwise: "'0'"},
+		{as: "a", option: "action", text: o.Action, otherwise: duck.QuoteText(onlyType)}, {as: "d", option: "duration", text: o.Duration, otherwise: "'0'"},
 		{as: "s", option: "surface", text: o.Surface, otherwise: "''"},
 	}, more...))
-	if err == nil && o.Where != "" && (o.Requests != "" || db.hasDailyRequests) {
+	if err == nil && o.Where != "" && (o.Requests != "" || db.hasLaterImpressions) {
 		err = db.listUnwanted(ctx, o, user, where)
 	}
 	return timeKind, err
@@ -73,7 +76,7 @@ func (db *database) stageColumns(ctx context.Context, relation string, where *op
 		list = append(list, value+" AS "+c.as)
 	}
 	query := "CREATE " + db.staged + " staged AS SELECT " + strings.Join(list, ", ") + " FROM typed WHERE " + where.expression
-	if err := db.exec(ctx, query); err != nil {
+	if err := db.Exec(ctx, query); err != nil {
 		return "", fmt.Errorf("read sources: %w", db.nameDamagedFile(ctx, err))
 	}
 	return timeKind, nil
@@ -100,7 +103,7 @@ func (db *database) bindColumns(ctx context.Context, view string, columns []*opt
 		case c.text == "":
 			c.expression, c.kind = c.otherwise, "VARCHAR"
 		case isColumn || c.isID || identifier.MatchString(c.text) || unnestsID && unnesting.MatchString(c.text):
-			expression, kind := quoteName(found.name), found.kind
+			expression, kind := duck.QuoteName(found.name), found.kind
 			if !isColumn {
 				if expression, kind, err = db.bindColumn(ctx, c.option, c.text, relation); err != nil {
 					return err
@@ -109,7 +112,7 @@ func (db *database) bindColumns(ctx context.Context, view string, columns []*opt
 			if c.option == "time" && !isColumn {
 				db.timeExpression, db.zonedLog = c.text, kind == "TIMESTAMP WITH TIME ZONE"
 			}
-			c.expression, c.kind = quoteName(fmt.Sprint(optionPrefix, c.option, i)), kind
+			c.expression, c.kind = duck.QuoteName(fmt.Sprint(optionPrefix, c.option, i)), kind
 			asText = append(asText, expression+" AS "+c.expression)
 		default:
 			later, expressions = append(later, c), append(expressions, c.text)
@@ -127,7 +130,7 @@ func (db *database) bindColumns(ctx context.Context, view string, columns []*opt
 			db.timeExpression, db.zonedLog = c.text, c.kind == "TIMESTAMP WITH TIME ZONE"
 		}
 		for _, t := range times {
-			if column := quoteName(t.name); c.option == "time" && !t.isDigits && strings.Contains(strings.ToLower(c.text), strings.ToLower(t.name)) {
+			if column := duck.QuoteName(t.name); c.option == "time" && !t.isDigits && strings.Contains(strings.ToLower(c.text), strings.ToLower(t.name)) {
 				if err := db.findHalfDays(ctx, relation, writtenHourSQL(column)); err != nil {
 					return err
 				}

@@ -3,6 +3,8 @@ package importer
 import (
 	"slices"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 func TestStoredEncodingsKeepTheirNames(t *testing.T) {
@@ -17,7 +19,7 @@ func TestStoredEncodingsKeepTheirNames(t *testing.T) {
 			if err := o.checkTexts(); err != nil {
 				t.Fatal(err)
 			}
-			found, err := o.findEncoding(arguments{"encoding": quoteText(name)})
+			found, err := o.findEncoding(arguments{"encoding": duck.QuoteText(name)})
 			got := ""
 			if found != nil {
 				got, err = found.NewDecoder().String("\x80")

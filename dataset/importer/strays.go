@@ -12,7 +12,7 @@ func (db *database) findTraffic(ctx context.Context, o *Options) (dataset.Traffi
 	var traffic dataset.Traffic
 	var slot dataset.TrafficSlot
 	query := fmt.Sprint("SELECT min(t), max(t), count(*), if(min(u) = max(u), min(u), '') FROM actions GROUP BY t // ", dataset.TrafficSlotMS)
-	err := db.queryRows(ctx, query, []any{&slot.FirstMS, &slot.LastMS, &slot.Actions, &slot.User}, func() error {
+	err := db.QueryRows(ctx, query, []any{&slot.FirstMS, &slot.LastMS, &slot.Actions, &slot.User}, func() error {
 		traffic.AddSlot(slot)
 		return nil
 	})

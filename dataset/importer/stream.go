@@ -30,7 +30,7 @@ func (db *database) sortActions(ctx context.Context, o *Options, m *dataset.Meta
 	if o.Split == SplitLeaveOneOut { // a repeated row follows its first occurrence
 		order = "users.idx, t, min(x.rowid) OVER (PARTITION BY users.idx, " + columns + ")"
 	}
-	return db.exec(ctx,
+	return db.Exec(ctx,
 		`CREATE TABLE outside AS SELECT DISTINCT i FROM uses ANTI JOIN items ON items.id = i`,
 		`CREATE TABLE late AS FROM actions SEMI JOIN outside USING (i)`,
 		`CREATE TABLE users AS SELECT CAST(row_number() OVER (ORDER BY substr(md5(u), 1, 16), u) - 1 AS INTEGER) AS idx,
@@ -67,7 +67,7 @@ type chunk struct{ first, last int }
 func (db *database) divideUsers(ctx context.Context, table string, most int64) (out []chunk, err error) {
 	var user int
 	var n, sum int64
-	err = db.queryRows(ctx, "SELECT idx, n FROM "+table+" ORDER BY idx", []any{&user, &n}, func() error {
+	err = db.QueryRows(ctx, "SELECT idx, n FROM "+table+" ORDER BY idx", []any{&user, &n}, func() error {
 		if len(out) == 0 || sum+n > most {
 			out, sum = append(out, chunk{first: user}), 0
 		}
@@ -94,12 +94,12 @@ func (db *database) eachUser(ctx context.Context, m *dataset.Meta, f func(datase
 
 func (db *database) eachUserOf(ctx context.Context, m *dataset.Meta, c chunk, f func(dataset.Sequence) error) error {
 	between := fmt.Sprintf("BETWEEN %d AND %d", c.first, c.last)
-	ids, err := db.queryTexts(ctx, "SELECT id FROM users WHERE idx "+between+" ORDER BY idx")
+	ids, err := db.QueryTexts(ctx, "SELECT id FROM users WHERE idx "+between+" ORDER BY idx")
 	if err != nil {
 		return err
 	}
 	s, current := dataset.Sequence{ID: ids[0]}, c.first
-	err = db.queryValues(ctx, "FROM sorted WHERE u "+between+withoutRepeats(m), func(row []driver.Value) error {
+	err = db.QueryValues(ctx, "FROM sorted WHERE u "+between+withoutRepeats(m), func(row []driver.Value) error {
 		if user := int(row[0].(int32)); user != current {
 			if err := f(s); err != nil {
 				return err

@@ -14,7 +14,7 @@ const farYears = 20
 // them come from a wrong unit, column or default.
 func (db *database) checkTimeRange(ctx context.Context, o *Options) error {
 	var middle, total int64 // middle is the day of the median
-	err := db.queryRow(ctx, `SELECT CAST(min(day) AS BIGINT), CAST(min(total) AS BIGINT) FROM (SELECT day, sum(n) OVER (ORDER BY day) AS until, sum(n) OVER () AS total
+	err := db.QueryRow(ctx, `SELECT CAST(min(day) AS BIGINT), CAST(min(total) AS BIGINT) FROM (SELECT day, sum(n) OVER (ORDER BY day) AS until, sum(n) OVER () AS total
 		FROM (SELECT t // 86400000 AS day, count(*) AS n FROM actions GROUP BY day)) WHERE 2 * until >= total`, &middle, &total)
 	if err != nil {
 		return err
@@ -32,7 +32,7 @@ func (db *database) checkTimeRange(ctx context.Context, o *Options) error {
 			"select rows with where, leave them out with skip-bad, or confirm the format with time-format", o.TimeFormat != ""},
 	} {
 		var n, least, most int64
-		if err := db.queryRow(ctx, "SELECT count(*), coalesce(min(t), 0), coalesce(max(t), 0) FROM actions WHERE "+c.condition, &n, &least, &most); err != nil {
+		if err := db.QueryRow(ctx, "SELECT count(*), coalesce(min(t), 0), coalesce(max(t), 0) FROM actions WHERE "+c.condition, &n, &least, &most); err != nil {
 			return err
 		}
 		switch {
@@ -44,7 +44,7 @@ func (db *database) checkTimeRange(ctx context.Context, o *Options) error {
 		case !o.SkipBad || 2*n > total:
 			return fmt.Errorf("time: %d rows are %s, from %s up to %s: %s", n, c.what, formatTime(least), formatTime(most), c.advice)
 		}
-		if err := db.exec(ctx, "DELETE FROM actions WHERE "+c.condition); err != nil {
+		if err := db.Exec(ctx, "DELETE FROM actions WHERE "+c.condition); err != nil {
 			return err
 		}
 		db.skipped = append(db.skipped, fmt.Sprintf("%d %s", n, c.what))
@@ -67,11 +67,11 @@ func formatDay(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.Da
 // the file, or null if a time has none or has AM or PM.
 func (db *database) findHalfDays(ctx context.Context, relation, hour string) error {
 	var others bool // Most logs have such an hour in their first rows, so the search ends early.
-	if err := db.queryRow(ctx, "SELECT EXISTS (SELECT 1 FROM "+relation+" WHERE coalesce("+hour+", 0) NOT BETWEEN 1 AND 12)", &others); err != nil || others {
+	if err := db.QueryRow(ctx, "SELECT EXISTS (SELECT 1 FROM "+relation+" WHERE coalesce("+hour+", 0) NOT BETWEEN 1 AND 12)", &others); err != nil || others {
 		return err
 	}
 	var rows, night int64
-	if err := db.queryRow(ctx, "SELECT count(*), count(*) FILTER ("+hour+" < 6) FROM "+relation, &rows, &night); err != nil {
+	if err := db.QueryRow(ctx, "SELECT count(*), count(*) FILTER ("+hour+" < 6) FROM "+relation, &rows, &night); err != nil {
 		return err
 	}
 	if rows >= 100 && night > 0 {
@@ -88,7 +88,7 @@ func writtenHourSQL(text string) string {
 
 // describeTimes finds the first and the last time, and tells how the times are read.
 func (db *database) describeTimes(ctx context.Context, o *Options, format string) error {
-	if err := db.queryRow(ctx, "SELECT min(t), max(t) FROM actions", &db.firstMS, &db.lastMS); err != nil {
+	if err := db.QueryRow(ctx, "SELECT min(t), max(t) FROM actions", &db.firstMS, &db.lastMS); err != nil {
 		return err
 	}
 	first, last := db.firstMS, db.lastMS

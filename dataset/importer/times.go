@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // timePattern matches a date, with an optional time of day, and an optional offset from UTC or the
@@ -16,7 +18,7 @@ const timePattern = `^\s*(?:[A-Za-z]{3},? ?)?` +
 	`(?:[T ,:]+([01]?[0-9]|2[0-3]):([0-5][0-9]|[0-9])(?::([0-5][0-9]|[0-9]|60)(?:[.,]([0-9]+))?)? ?(?:([AaPp])\.?[Mm]\.?)? ?(?:UTC|GMT)?(Z|[+-][0-9]{2}(?::?[0-9]{2})?)? ?\[?([A-Z][A-Za-z]+/[A-Za-z_/+-]+|UTC|GMT)?\]?(?: ?\([^)]*\))?)?\s*$`
 
 func splitTimeSQL(text string) string {
-	return "regexp_extract(" + text + ", " + quoteText(timePattern) + ", ['date', 'h', 'm', 's', 'f', 'half', 'zone', 'region'])"
+	return "regexp_extract(" + text + ", " + duck.QuoteText(timePattern) + ", ['date', 'h', 'm', 's', 'f', 'half', 'zone', 'region'])"
 }
 
 // dateSQL returns the expression that reads a text as a date of a strptime format, with an optional
@@ -36,7 +38,7 @@ func dateSQL(text, date string) string {
 // daySQL reads a date. A year has four digits if the format wants them. greatest ignores null.
 func daySQL(text, date string) string {
 	const first = "TIMESTAMP '1000-01-01'"
-	return "nullif(greatest(try_strptime(" + text + ", " + quoteText(date) + "), " + first + "), " + first + ")"
+	return "nullif(greatest(try_strptime(" + text + ", " + duck.QuoteText(date) + "), " + first + "), " + first + ")"
 }
 
 // numberFormats are the formats of times that are numbers. Their ranges are the years 1980 to 2100
@@ -66,9 +68,9 @@ func timeSQL(text, format string) string {
 	if slices.Contains(dateFormats(), format) {
 		return dateSQL(text, format)
 	}
-	read := "try_strptime(" + text + ", " + quoteText(format) + ")"
+	read := "try_strptime(" + text + ", " + duck.QuoteText(format) + ")"
 	if strings.Contains(format, "%Z") { // which reads no offsets
-		read = "coalesce(" + read + ", try_strptime(" + text + ", " + quoteText(strings.ReplaceAll(format, "%Z", "%z")) + "))"
+		read = "coalesce(" + read + ", try_strptime(" + text + ", " + duck.QuoteText(strings.ReplaceAll(format, "%Z", "%z")) + "))"
 	}
 	return "epoch_ms(" + read + ")"
 }
@@ -123,7 +125,7 @@ func (db *database) readTimes(ctx context.Context, o *Options, kind string, read
 	if err != nil {
 		return "", err
 	}
-	return format, db.exec(ctx, "CREATE OR REPLACE VIEW timed AS SELECT *, "+toMS+" AS ms FROM staged")
+	return format, db.Exec(ctx, "CREATE OR REPLACE VIEW timed AS SELECT *, "+toMS+" AS ms FROM staged")
 }
 
 // chooseTimeExpression returns the expression that converts staged.t to milliseconds, or to null if
@@ -157,7 +159,7 @@ func (db *database) chooseTimeExpression(ctx context.Context, o *Options, kind s
 	if strings.HasPrefix(db.timeFormat, "%") {
 		var rows int64
 		toMS = timeSQL(text, db.timeFormat)
-		if err := db.queryRow(ctx, "SELECT count("+toMS+") FROM staged", &rows); err != nil {
+		if err := db.QueryRow(ctx, "SELECT count("+toMS+") FROM staged", &rows); err != nil {
 			return "", "", err
 		}
 		if rows > 0 && (len(readings) == 0 || rows >= readings[0].rows) {
@@ -170,7 +172,7 @@ func (db *database) chooseTimeExpression(ctx context.Context, o *Options, kind s
 	best := readings[0]
 	if best.rows*100 < readable*95 {
 		var example string
-		if err := db.queryRow(ctx, "SELECT min(t) FROM staged WHERE "+best.toMS+" IS NULL AND NOT "+missingSQL("t"), &example); err != nil {
+		if err := db.QueryRow(ctx, "SELECT min(t) FROM staged WHERE "+best.toMS+" IS NULL AND NOT "+missingSQL("t"), &example); err != nil {
 			return "", "", err
 		}
 		return "", "", fmt.Errorf("time: the rows have several formats: %s fits %d of %d rows, but not %q%s: want one format in all files, or an expression that converts the others%s",
@@ -198,7 +200,7 @@ func findOtherReading(readings []reading) string {
 func (db *database) refuseAmbiguousTime(ctx context.Context, a, b string) error {
 	var example, first, second string
 	query := fmt.Sprintf(`SELECT example, strftime(%[1]s, '%%-d %%B %%Y'), strftime(%[2]s, '%%-d %%B %%Y') FROM days WHERE %[1]s <> %[2]s ORDER BY day LIMIT 1`, daySQL("day", a), daySQL("day", b))
-	if err := db.queryRow(ctx, query, &example, &first, &second); err != nil {
+	if err := db.QueryRow(ctx, query, &example, &first, &second); err != nil {
 		return err
 	}
 	return fmt.Errorf("time: %q is %s with the format %s, and %s with the format %s, and both fit all rows: choose with the option time-format, for example --time-format '%s'",
@@ -215,7 +217,7 @@ func (db *database) findReadings(ctx context.Context, relation, text string) (ou
 	}
 	class += " ELSE -1 END"
 	var i int
-	err = db.queryRows(ctx, "SELECT "+class+" AS class, count(*) FROM "+relation+" GROUP BY class HAVING class >= 0", []any{&i, &r.rows}, func() error {
+	err = db.QueryRows(ctx, "SELECT "+class+" AS class, count(*) FROM "+relation+" GROUP BY class HAVING class >= 0", []any{&i, &r.rows}, func() error {
 		f := numberFormats[i]
 		r.format, r.result = f.name, f.name
 		r.toMS = fmt.Sprintf("CASE WHEN TRY_CAST(%s AS DOUBLE) BETWEEN %s AND %s THEN %s END", text, f.least, f.most, fmt.Sprintf(f.toMS, text))
@@ -228,7 +230,7 @@ func (db *database) findReadings(ctx context.Context, relation, text string) (ou
 	}
 	relation = "(FROM " + relation + " WHERE TRY_CAST(" + text + " AS DOUBLE) IS NULL)"
 	// A log has few different days, so that all formats can be tried on all of them.
-	if err := db.exec(ctx, "CREATE OR REPLACE TABLE days AS SELECT "+splitTimeSQL(text)+".date AS day, count(*) AS n, min("+text+") AS example FROM "+relation+" GROUP BY day HAVING day <> ''"); err != nil {
+	if err := db.Exec(ctx, "CREATE OR REPLACE TABLE days AS SELECT "+splitTimeSQL(text)+".date AS day, count(*) AS n, min("+text+") AS example FROM "+relation+" GROUP BY day HAVING day <> ''"); err != nil {
 		return nil, 0, err
 	}
 	formats := dateFormats()
@@ -236,7 +238,7 @@ func (db *database) findReadings(ctx context.Context, relation, text string) (ou
 	for _, f := range formats {
 		dates = append(dates, daySQL("day", f))
 	}
-	err = db.queryRows(ctx, "SELECT i, CAST(sum(n) AS BIGINT), CAST(bit_xor(hash(day, date)) AS VARCHAR), date_diff('year', min(date), max(date)) FROM (SELECT day, n, generate_subscripts(dates, 1) - 1 AS i, unnest(dates) AS date FROM (SELECT day, n, ["+
+	err = db.QueryRows(ctx, "SELECT i, CAST(sum(n) AS BIGINT), CAST(bit_xor(hash(day, date)) AS VARCHAR), date_diff('year', min(date), max(date)) FROM (SELECT day, n, generate_subscripts(dates, 1) - 1 AS i, unnest(dates) AS date FROM (SELECT day, n, ["+
 		strings.Join(dates, ", ")+"] AS dates FROM days)) WHERE date IS NOT NULL GROUP BY i ORDER BY i", []any{&i, &r.rows, &r.result, &r.years}, func() error {
 		r.format, r.toMS = formats[i], dateSQL(text, formats[i])
 		out = append(out, r)
@@ -246,7 +248,7 @@ func (db *database) findReadings(ctx context.Context, relation, text string) (ou
 		return nil, 0, err
 	}
 	var dated int64
-	err = db.queryRow(ctx, "SELECT coalesce(CAST(sum(n) AS BIGINT), 0) FROM days WHERE coalesce("+strings.Join(dates, ", ")+") IS NOT NULL", &dated)
+	err = db.QueryRow(ctx, "SELECT coalesce(CAST(sum(n) AS BIGINT), 0) FROM days WHERE coalesce("+strings.Join(dates, ", ")+") IS NOT NULL", &dated)
 	slices.SortStableFunc(out, func(a, b reading) int {
 		return cmp.Or(cmp.Compare(b.rows, a.rows), cmp.Compare(a.years, b.years))
 	})

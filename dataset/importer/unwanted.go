@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
 )
 
@@ -30,10 +31,10 @@ func (db *database) listUnwanted(ctx context.Context, o *Options, user, where *o
 	db.hasUnwanted = true
 	query := fmt.Sprintf("CREATE TABLE unwanted AS SELECT DISTINCT %s AS u FROM typed WHERE (%s) IS NOT TRUE",
 		textSQL(user.expression, user.kind), where.expression)
-	if err := db.exec(ctx, query); err != nil {
+	if err := db.Exec(ctx, query); err != nil {
 		return db.nameDamagedFile(ctx, err)
 	}
-	return db.exec(ctx, "DELETE FROM unwanted WHERE u IS NULL")
+	return db.Exec(ctx, "DELETE FROM unwanted WHERE u IS NULL")
 }
 
 // listMentioned returns the columns in some options, in small letters. An option may be the name of
@@ -79,7 +80,10 @@ func (db *database) dropUnwanted(ctx context.Context, t *shownTable) error {
 	if !db.hasUnwanted {
 		return nil
 	}
-	condition := fmt.Sprintf("%[1]s IN (SELECT %[1]s FROM unwanted EXCEPT SELECT %[1]s FROM visitors)",
-		wholeNumberSQL("u"))
-	return db.leaveOut(ctx, t, condition, "of users whose whole log the option where has removed")
+	return db.leaveOut(ctx, t, duck.WholeNumberSQL("u")+" IN ("+unwantedSQL+")", unwantedReason)
 }
+
+// unwantedSQL selects those users.
+var unwantedSQL = fmt.Sprintf("SELECT %[1]s FROM unwanted EXCEPT SELECT %[1]s FROM visitors", duck.WholeNumberSQL("u"))
+
+const unwantedReason = "of users whose whole log the option where has removed"

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
@@ -22,7 +23,7 @@ func (db *database) ownVectors(ctx context.Context, o *Options, items []item) (v
 		return v, "", fmt.Errorf("vectors: %w", err)
 	}
 	if o.Memory != "" { // setting the limit makes DuckDB return the freed memory to the system
-		err = db.exec(ctx, "SET memory_limit = "+quoteText(o.Memory))
+		err = db.Exec(ctx, "SET memory_limit = "+duck.QuoteText(o.Memory))
 	}
 	return v, "from a file", err
 }
@@ -54,21 +55,21 @@ func (db *database) loadVectors(ctx context.Context, o *Options) error {
 	var example string
 	db.vectorsAreText = strings.HasPrefix(vector.kind, "VARCHAR")
 	numbers := vectorSQL(vector)
-	query := fmt.Sprintf("SELECT count(*), coalesce(min(%s), '') FROM vector_rows WHERE %s IS NULL AND %s IS NOT NULL", textSQL(quoteName(id.name), id.kind), numbers, quoteName(vector.name))
-	if err := db.queryRow(ctx, query, &bad, &example); err != nil {
+	query := fmt.Sprintf("SELECT count(*), coalesce(min(%s), '') FROM vector_rows WHERE %s IS NULL AND %s IS NOT NULL", textSQL(duck.QuoteName(id.name), id.kind), numbers, duck.QuoteName(vector.name))
+	if err := db.QueryRow(ctx, query, &bad, &example); err != nil {
 		return fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
 	if bad > 0 {
 		return fmt.Errorf("vectors: %d rows have a %s that is no list of numbers, such as that of %q: want a list such as [0.5, -1]", bad, vector.name, example)
 	}
-	query = fmt.Sprintf("CREATE TABLE vectors AS SELECT %s AS id, %s AS v FROM vector_rows", textSQL(quoteName(id.name), id.kind), numbers)
+	query = fmt.Sprintf("CREATE TABLE vectors AS SELECT %s AS id, %s AS v FROM vector_rows", textSQL(duck.QuoteName(id.name), id.kind), numbers)
 	if db.adding { // settled items keep their vectors, so only those that are compared need memory
 		query = fmt.Sprintf(`CREATE TABLE unneeded AS SELECT id FROM items WHERE settled AND id IN (SELECT %[1]s FROM vector_rows)
 				ORDER BY md5(id) OFFSET %[3]d;
 			CREATE TABLE vectors AS SELECT id, CASE WHEN id NOT IN (FROM unneeded) THEN v END AS v
-				FROM (SELECT %[1]s AS id, %[2]s AS v FROM vector_rows)`, textSQL(quoteName(id.name), id.kind), numbers, comparedVectors)
+				FROM (SELECT %[1]s AS id, %[2]s AS v FROM vector_rows)`, textSQL(duck.QuoteName(id.name), id.kind), numbers, comparedVectors)
 	}
-	if err := db.exec(ctx, query); err != nil {
+	if err := db.Exec(ctx, query); err != nil {
 		return fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
 	if err := db.joinAlike(ctx, o, "item", "vectors", "vectors", "id"); err != nil {
@@ -80,17 +81,17 @@ func (db *database) loadVectors(ctx context.Context, o *Options) error {
 // vectorSQL converts a column to lists of numbers. Besides JSON, it reads what NumPy, PyTorch and
 // PostgreSQL print. A text with commas is only split at them, since they may be decimal commas.
 func vectorSQL(c column) string {
-	plain := "TRY_CAST(" + quoteName(c.name) + " AS FLOAT[])"
+	plain := "TRY_CAST(" + duck.QuoteName(c.name) + " AS FLOAT[])"
 	if c.kind != "VARCHAR" {
 		return plain
 	}
 	inner := fmt.Sprintf(`regexp_replace(regexp_replace(%s, 'np\.float[0-9]+\(([^)]*)\)', '\1', 'g'),
-		'^\s*(array|tensor)?[\s(\[{]*|[\s\]}]*(,\s*\w+=[^,]+)*[\s)]*$', '', 'g')`, quoteName(c.name))
+		'^\s*(array|tensor)?[\s(\[{]*|[\s\]}]*(,\s*\w+=[^,]+)*[\s)]*$', '', 'g')`, duck.QuoteName(c.name))
 	printed := fmt.Sprintf(`TRY_CAST(CASE WHEN contains(%[1]s, ',') THEN regexp_split_to_array(%[1]s, '\s*,\s*')
 		ELSE regexp_split_to_array(%[1]s, '\s*[;|]\s*|\s+') END AS FLOAT[])`, inner)
 	// A text that was cut off at a fixed width lacks its closing bracket.
 	printed = fmt.Sprintf(`CASE WHEN len(regexp_extract_all(%[1]s, '[(\[{]')) = len(regexp_extract_all(%[1]s, '[)\]}]')) THEN %[2]s END`,
-		quoteName(c.name), printed)
+		duck.QuoteName(c.name), printed)
 	// The lambdas convert each text only once.
 	return fmt.Sprintf(`coalesce(list_filter([%[1]s], lambda v: list_count(v) = len(v))[1],
 		list_filter([%[2]s], lambda v: list_count(v) = len(v) AND len(v) > 1)[1], %[1]s)`, plain, printed)
@@ -107,11 +108,11 @@ func (db *database) dropItemsWithoutVector(ctx context.Context, o *Options) erro
 	var all, n int64
 	var example string
 	query := "SELECT (SELECT count(*) FROM items), count(*), coalesce(min(id), '') FROM " + itemsWithoutVector
-	if err := db.queryRow(ctx, query, &all, &n, &example); err != nil || n == 0 || 2*n > all {
+	if err := db.QueryRow(ctx, query, &all, &n, &example); err != nil || n == 0 || 2*n > all {
 		return err
 	}
 	db.decide(o, "vectors", "%d of %d items have no vector, such as %q, and are left out of the catalogue", n, all, example)
-	return db.exec(ctx, "DELETE FROM "+itemsWithoutVector, "CREATE OR REPLACE TABLE items AS "+numberSQL("id", "items"))
+	return db.Exec(ctx, "DELETE FROM "+itemsWithoutVector, "CREATE OR REPLACE TABLE items AS "+numberSQL("id", "items"))
 }
 
 func firstOf(have []column, names ...string) (column, bool) {
@@ -133,7 +134,7 @@ func (db *database) checkVectors(ctx context.Context) error {
 	} {
 		var count int64
 		var example string
-		if err := db.queryRow(ctx, "SELECT count(*), coalesce(min(id), '') FROM "+c.ids, &count, &example); err != nil {
+		if err := db.QueryRow(ctx, "SELECT count(*), coalesce(min(id), '') FROM "+c.ids, &count, &example); err != nil {
 			return err
 		}
 		if count > 0 {
@@ -153,7 +154,7 @@ func (db *database) fillVectors(ctx context.Context, o *Options, items []item) (
 	}
 	var columns, rows int
 	query := "SELECT max(len(v)) FILTER (id = (SELECT id FROM items WHERE idx = 0)), max(rowid) + 1 FROM vectors"
-	if err := db.queryRow(ctx, query, &columns, &rows); err != nil {
+	if err := db.QueryRow(ctx, query, &columns, &rows); err != nil {
 		return v, err
 	}
 	if err := db.spool.open(db.dir, len(items), columns); err != nil {
@@ -174,7 +175,7 @@ func (db *database) fillVectors(ctx context.Context, o *Options, items []item) (
 	}
 	for from, batch := 0, batchNumbers/max(columns, 16)+1; from < rows && firstBad > 0; from += batch {
 		query := fmt.Sprintf("SELECT id, v FROM vectors WHERE rowid >= %d AND rowid < %d AND id IS NOT NULL", from, from+batch)
-		if err := db.queryValues(ctx, query, take); err != nil {
+		if err := db.QueryValues(ctx, query, take); err != nil {
 			return v, err
 		}
 		progress.Report(ctx, "writing: vectors", min(from+batch, rows), rows)
@@ -187,7 +188,7 @@ func (db *database) fillVectors(ctx context.Context, o *Options, items []item) (
 	if o.Requests != "" {
 		return db.spool.mapRows()
 	}
-	if err := db.exec(ctx, "CREATE OR REPLACE TABLE vectors AS FROM vectors WHERE id IN (SELECT i FROM late)"); err != nil {
+	if err := db.Exec(ctx, "CREATE OR REPLACE TABLE vectors AS FROM vectors WHERE id IN (SELECT i FROM late)"); err != nil {
 		return v, err
 	}
 	return db.spool.mapRows()

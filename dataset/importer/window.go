@@ -33,7 +33,7 @@ func (db *database) planImport(ctx context.Context, o *Options, m *dataset.Meta)
 	var lastMS int64
 	var hasOnlyDates bool
 	query := fmt.Sprintf("SELECT coalesce(max(t) FILTER (t <= %d), %[1]d), bool_and(t %% %d = 0) FROM sorted", m.CutMS, dayMS)
-	if err := db.queryRow(ctx, query, &lastMS, &hasOnlyDates); err != nil {
+	if err := db.QueryRow(ctx, query, &lastMS, &hasOnlyDates); err != nil {
 		return nil, err
 	}
 	if r.StartMS = chooseWindowStart(m.CutMS, lastMS, hasOnlyDates); hasOnlyDates {
@@ -99,7 +99,7 @@ func (w *rankingWriter) checkImport(ctx context.Context) error {
 	r := &w.source.Window
 	var train, evaluate int64
 	query := fmt.Sprintf("SELECT count(*) FILTER (t < %d), count(*) FILTER (t >= %[1]d) FROM impressions WHERE t >= %d AND t < %d", r.CutMS, r.StartMS, r.UntilMS)
-	if err := w.db.queryRow(ctx, query, &train, &evaluate); err != nil {
+	if err := w.db.QueryRow(ctx, query, &train, &evaluate); err != nil {
 		return err
 	}
 	if train == 0 && w.o.Cut == CutAtEnd {
@@ -118,7 +118,7 @@ func (w *rankingWriter) checkImport(ctx context.Context) error {
 		var all, known int64
 		var example string
 		query := fmt.Sprintf("SELECT count(*), count(*) FILTER (%[1]s IN (%[2]s)), min(%[1]s) FROM impressions", c.column, c.known)
-		if err := w.db.queryRow(ctx, query, &all, &known, &example); err != nil {
+		if err := w.db.QueryRow(ctx, query, &all, &known, &example); err != nil {
 			return err
 		}
 		if known == 0 {
@@ -154,6 +154,10 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	} else if err != nil {
 		return nil, err
 	}
+	w.skipDays(a.SkipDays, g.served)
+	if g.served != nil {
+		w.source.TwinsBeforeMS = g.served.EndMS + impressions.TwinMS
+	}
 	w.source.IsErased, w.source.OpenEmbedder, w.source.LeavesShared = g.isErased, a.OpenEmbedder, a.LeavesShared
 	if err := a.listRequestSources(ctx, w, g, lastMS); err != nil {
 		return nil, err
@@ -182,6 +186,13 @@ func (a *addition) planRanking(ctx context.Context, db *database, g *growth) (*r
 	a.options.rememberRequests(&a.Options, &w.table)
 	if err := w.checkVanishedLabels(ctx); err != nil {
 		return nil, err
+	}
+	if w.hasRows && g.served != nil && a.Served == nil {
+		ownMS, err := w.findLastShown(ctx)
+		if err != nil {
+			return nil, err
+		}
+		g.served.OwnUntilMS = max(g.served.OwnUntilMS, ownMS+1)
 	}
 	if !w.hasRows && a.RankCut == "" && a.RankUntil == "" {
 		return w, nil

@@ -35,12 +35,12 @@ func zoneLettersSQL(text string) string {
 func (db *database) replaceZones(ctx context.Context, relation, text string) (string, error) {
 	letters := zoneLettersSQL(text)
 	relation = "(FROM " + relation + " WHERE contains(" + text + ", ':'))" // a cheap first test
-	found, err := db.queryTexts(ctx, "SELECT DISTINCT "+letters+" AS letters FROM "+relation+" WHERE letters NOT IN ('', 'AM', 'PM', 'UTC', 'GMT') ORDER BY letters LIMIT 100")
+	found, err := db.QueryTexts(ctx, "SELECT DISTINCT "+letters+" AS letters FROM "+relation+" WHERE letters NOT IN ('', 'AM', 'PM', 'UTC', 'GMT') ORDER BY letters LIMIT 100")
 	if err != nil || len(found) == 0 {
 		return text, err
 	}
 	var gmt bool
-	if err := db.queryRow(ctx, "SELECT EXISTS (FROM "+relation+" WHERE "+letters+" = 'GMT')", &gmt); err != nil {
+	if err := db.QueryRow(ctx, "SELECT EXISTS (FROM "+relation+" WHERE "+letters+" = 'GMT')", &gmt); err != nil {
 		return "", err
 	}
 	known := maps.Clone(zones)

@@ -24,6 +24,8 @@ type Batch struct {
 	Position   []int32   // the row in the dataset.PositionEncoding; empty without one
 	// UserVector has the vector of the job's representation for each request; empty without one.
 	UserVector []float32
+	// Shifts are added to the logits, requests x labels. It is empty without Packer.FollowRates.
+	Shifts []float32
 
 	// Actions before each request, oldest first.
 	PastOffset   []int32 // Q+1
@@ -44,6 +46,6 @@ func (b *Batch) Reset() {
 		Item: b.Item[:0], Surface: b.Surface[:0], Labels: b.Labels[:0], Counters: b.Counters[:0],
 		Numbers: b.Numbers[:0], Categories: b.Categories[:0], Position: b.Position[:0], UserVector: b.UserVector[:0],
 		PastOffset: append(b.PastOffset[:0], 0), PastItem: b.PastItem[:0], PastAction: b.PastAction[:0],
-		PastAgeMS: b.PastAgeMS[:0], PastDuration: b.PastDuration[:0],
+		PastAgeMS: b.PastAgeMS[:0], PastDuration: b.PastDuration[:0], Shifts: b.Shifts[:0],
 	}
 }

@@ -13,10 +13,10 @@ type CatalogueValues struct {
 	texts [][]string // the values of each category
 }
 
-// ReadCatalogueValues returns the values of all items of the ranker's tables.
-func (l *Log) ReadCatalogueValues(ctx context.Context) (*CatalogueValues, error) {
+// ReadCatalogueValues returns the values of some items, which it numbers in that order.
+func (l *Log) ReadCatalogueValues(ctx context.Context, ids []string) (*CatalogueValues, error) {
 	numbers, categories := l.ranking.ListColumns()
-	v := &CatalogueValues{table: newItemFeatures(listCatalogueColumns(numbers), listCatalogueColumns(categories), l.meta.Items)}
+	v := &CatalogueValues{table: newItemFeatures(listCatalogueColumns(numbers), listCatalogueColumns(categories), len(ids))}
 	if !v.table.hasColumns() {
 		return v, nil
 	}
@@ -30,8 +30,10 @@ func (l *Log) ReadCatalogueValues(ctx context.Context) (*CatalogueValues, error)
 	for _, c := range v.table.categoryColumns {
 		v.Names, v.texts = append(v.Names, categories[c].Name), append(v.texts, raw.values[c])
 	}
-	for item := range l.meta.Items {
-		v.table.setItem(int32(item), raw.numbers[item*len(numbers):][:len(numbers)], raw.categories[item*len(categories):][:len(categories)])
+	for own, id := range ids {
+		if item, found := l.items()[id]; found {
+			v.table.setItem(int32(own), raw.numbers[int(item)*len(numbers):][:len(numbers)], raw.categories[int(item)*len(categories):][:len(categories)])
+		}
 	}
 	return v, nil
 }

@@ -76,8 +76,12 @@ func (d days) loadRequests(ctx context.Context, users dataset.UserRange, fromMS,
 
 func (d days) openPart(ctx context.Context, files *dataset.DayPart) (*part, error) {
 	f, c := files.Impressions, d.columns
-	decoded, err := d.data.Decode(ctx, f, fmt.Sprintf("day%dx%d", c.numbers, c.categories), partSections, func(raw []byte) ([][]byte, error) {
-		p, err := decodePart(ctx, f.Name, raw, c)
+	form := fmt.Sprintf("day%dx%d", c.numbers, c.categories)
+	if files.PieceItems > 0 {
+		form += fmt.Sprint("x", files.PieceItems)
+	}
+	decoded, err := d.data.Decode(ctx, f, form, partSections, func(raw []byte) ([][]byte, error) {
+		p, err := decodePart(ctx, f.Name, raw, c, files.PieceItems)
 		if err != nil {
 			return nil, err
 		}

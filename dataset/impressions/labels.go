@@ -19,6 +19,20 @@ func UnknownBit(label int) int32 { return 1 << (dataset.MaxLabels + label) }
 // IsUnknown tells whether a label of an impression is unknown.
 func IsUnknown(labels int32, label int) bool { return labels&UnknownBit(label) != 0 }
 
+// HideLabel makes a label of an impression unknown.
+func HideLabel(labels int32, label int) int32 { return labels&^(1<<label) | UnknownBit(label) }
+
+// hideHeldOut returns the labels of an impression as the training sees them. cutsMS is
+// dataset.Ranking.LabelCutsMS.
+func hideHeldOut(labels int32, timeMS int64, cutsMS []int64) int32 {
+	for l, cutMS := range cutsMS {
+		if timeMS >= cutMS {
+			labels = HideLabel(labels, l)
+		}
+	}
+	return labels
+}
+
 // mergeLabels returns the labels that either of two rows of one impression has or knows.
 func (s *Source) mergeLabels(had, added int32) int32 {
 	if s.ReplacesLabels {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -195,7 +196,7 @@ func (w *writer) prepareAdded(q *dataset.Sequence, added []Impression) []Impress
 		x.Item = w.merged.newItems[x.Item]
 		w.features.FillIn(x.Item, w.FromCatalogue, x.Numbers, x.Categories)
 		for k, f := range w.OrFromCatalogue {
-			if f < len(x.Numbers) && dataset.IsMissingNumber(x.Numbers[f]) || f >= len(x.Numbers) && x.Categories[f-len(x.Numbers)] == 0 {
+			if f < len(x.Numbers) && math.IsInf(float64(x.Numbers[f]), 0) || f >= len(x.Numbers) && x.Categories[f-len(x.Numbers)] == UnsentCategory {
 				w.features.FillIn(x.Item, w.OrFromCatalogue[k:k+1], x.Numbers, x.Categories)
 			}
 		}

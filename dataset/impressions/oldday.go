@@ -16,6 +16,7 @@ func (w *writer) readStoredDay(ctx context.Context, src dataset.Source, day *dat
 		parts = day.Parts
 	}
 	rows, next := &rowReader{part: &part{}}, int32(0)
+	ofPart := 0
 	return func() (*record, error) {
 		for int(next) == len(rows.part.user) {
 			if len(parts) == 0 {
@@ -26,7 +27,8 @@ func (w *writer) readStoredDay(ctx context.Context, src dataset.Source, day *dat
 			if err != nil {
 				return nil, err
 			}
-			p, err := decodePart(ctx, f.Name, raw, w.columns)
+			ofPart = parts[0].PieceItems
+			p, err := decodePart(ctx, f.Name, raw, w.columns, ofPart)
 			if err == nil {
 				err = p.resolveItems(f.Name, w.items)
 			}
@@ -37,7 +39,7 @@ func (w *writer) readStoredDay(ctx context.Context, src dataset.Source, day *dat
 		}
 		p := rows.part
 		user := p.user[next]
-		r := &record{id: p.userIDs[user], isOld: true}
+		r := &record{id: p.userIDs[user], isOld: true, pieceItems: ofPart}
 		for ; int(next) < len(p.user) && p.user[next] == user; next++ {
 			r.shown = rows.appendRequest(r.shown, next)
 		}

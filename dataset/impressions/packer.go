@@ -75,6 +75,7 @@ type Packer struct {
 	rowOffsets []int32
 	blankRows  []int32       // by category: the row of a missing value
 	cache      *counterCache // may be nil
+	site       *timelines    // of all items together; nil without FollowRates
 }
 
 // NewPacker returns a packer for a ranker that reads a number of past actions. counts is nil only
@@ -115,12 +116,15 @@ func (p *Packer) Add(b *Batch, page *Page, view View) (replaced []int) {
 	}
 	for i, item := range page.Item {
 		isDrawn := view.hiddenKey != 0 && counter.Unit(view.hiddenKey, uint64(i)) < p.encoding.HiddenShare
-		if item == Unknown || isDrawn || p.isNew(item, hour) {
+		if item == Unknown || isDrawn || p.isNew(item, hour) || view.hiddenKey == 0 && p.isUncovered(item, hour) {
 			p.hideItem(b, first+i, page.FromCatalogue)
 		}
 	}
 	p.appendCounters(b, page, b.Item[first:], hour)
 	p.appendPast(b, page, hour, view.MaskMS)
+	if p.site != nil {
+		p.appendShifts(b, hour)
+	}
 	return p.coverFeatures(b, first)
 }
 
@@ -129,6 +133,14 @@ func (p *Packer) Add(b *Batch, page *Page, view View) (replaced []int) {
 func (p *Packer) isNew(item, hour int32) bool {
 	// The cache has only known items, and the one that stands for all new ones.
 	return p.isHourly && (item == p.newItem || !p.cache.hasItem(item, hour)) && !p.counts.isKnown(item, hour)
+}
+
+// isUncovered tells whether an item has been shown less than the items of the training. If a shop
+// has always shown the same items, the ranker knows nothing about one that was only bought through
+// the search, but it has learned what new items do.
+func (p *Packer) isUncovered(item, hour int32) bool {
+	least := p.encoding.LeastShown
+	return least > 0 && p.counts.shown.timelineOf(item).rowBefore(hour)[firstSum] < least
 }
 
 func (p *Packer) hideItem(b *Batch, impression int, fromCatalogue []int) {

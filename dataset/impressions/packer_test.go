@@ -1,6 +1,7 @@
 package impressions
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -43,6 +44,26 @@ func TestPastOfRequests(t *testing.T) {
 		}
 		if !slices.Equal(hours, want) {
 			t.Errorf("mask of %d ms: actions %d hours before the request, want %d", maskMS, hours, want)
+		}
+	}
+}
+
+// Two items are shown 5,000 times a day each. The shift is that of the last day before midnight.
+func TestShiftsFollowTheSite(t *testing.T) {
+	const mean = .1
+	counts := &ItemCounts{shown: newTimelines(0, 2, 2, 0)}
+	rates := []float64{.1, .08, .15, .01, 0}
+	for day, rate := range rates {
+		for item := range int32(2) {
+			counts.shown.addCounts(cell{item, int32(day)*dayHours + 3*item}, []int32{5000, int32(5000 * rate)})
+		}
+	}
+	p := &Packer{encoding: &dataset.Encoding{LabelRates: []float64{mean}}, counterClock: counterClock{counts: counts}}
+	p.FollowRates()
+	for day, want := range []float64{0, 0, Logit(.08) - Logit(mean), Logit(.15) - Logit(mean), -math.Ln2, 0} {
+		var b Batch
+		if p.appendShifts(&b, int32(day)*dayHours+12); math.Abs(float64(b.Shifts[0])-want) > .015 {
+			t.Errorf("day %d: the shift is %g, want about %g", day, b.Shifts[0], want)
 		}
 	}
 }

@@ -15,6 +15,20 @@ import (
 // one chunk.
 const MaxItems = 1000
 
+// pieceItems is the length of these. Such a request is a crawler's visit, which may fill a whole
+// step with its pieces. They are as short as an ordinary page, so that the step needs no more
+// memory than the others.
+const pieceItems = 50
+
+// findPieceLength returns the items of each request as which a logged one is read. ofPart is
+// dataset.DayPart.PieceItems.
+func findPieceLength(items, ofPart int) int {
+	if items > MaxItems && ofPart > 0 {
+		return ofPart
+	}
+	return MaxItems
+}
+
 // part is a decoded file of impressions, in the order of (user, time, key). The impressions of
 // request r are offset[r] .. offset[r+1]-1.
 type part struct {
@@ -109,7 +123,7 @@ func readFeatures(ctx context.Context, t *table.Table, rows int, c columns) (f f
 }
 
 // decodePart decodes the impressions of a dataset.DayPart. The result has no items yet.
-func decodePart(ctx context.Context, name string, raw []byte, c columns) (*part, error) {
+func decodePart(ctx context.Context, name string, raw []byte, c columns, ofPart int) (*part, error) {
 	t, err := table.Open(name, raw)
 	if err != nil {
 		return nil, err
@@ -132,17 +146,21 @@ func decodePart(ctx context.Context, name string, raw []byte, c columns) (*part,
 		return nil, err
 	}
 	var hash uint64
-	begin := 0 // of the logged request
+	var begin, end, length int // of the logged request, and of its pieces
 	for i, user := range users {
 		if user == 0 || p.item[i] == 0 {
 			return nil, fmt.Errorf("%s: row %d: want a user and an item", name, i)
 		}
 		if i == 0 || user != users[i-1] {
-			hash, begin = dataset.HashID(p.userIDs[user]), i
-		} else if times[i] != times[i-1] || keys[i] != keys[i-1] {
-			begin = i
+			hash = dataset.HashID(p.userIDs[user])
 		}
-		if (i-begin)%MaxItems != 0 {
+		if i == end {
+			for begin = i; end < len(users) && users[end] == user && times[end] == times[i] && keys[end] == keys[i]; {
+				end++
+			}
+			length = findPieceLength(end-begin, ofPart)
+		}
+		if (i-begin)%length != 0 {
 			continue
 		}
 		p.user = append(p.user, user)

@@ -130,6 +130,23 @@ func (c positionColumn) readPosition(number func(column int) float32, category f
 	return dataset.MissingNumber()
 }
 
+func (c positionColumn) readFrom(r Request, impression int) float32 {
+	return c.readPosition(func(c int) float32 { return r.Number(impression, c) }, func(c int) string { return r.Category(impression, c) })
+}
+
+// ListPositions returns the logged position of each impression of some requests, which may be
+// missing.
+func (l *Log) ListPositions(requests []Request) (positions []float32) {
+	numbers, categories := l.ranking.ListColumns()
+	column := findPosition(numbers, categories, l.ranking.NamePosition())
+	for _, r := range requests {
+		for i := range r.Labels() {
+			positions = append(positions, column.readFrom(r, i))
+		}
+	}
+	return positions
+}
+
 // Example is a stored request that a Reader can pack.
 type Example struct {
 	Request
@@ -209,8 +226,7 @@ func (r *Reader) AddExample(b *Batch, x Example, s Showing) {
 		r.flattenPositions(page)
 	} else if e := r.encoding.Positions; e != nil {
 		for i := range page.Item {
-			position := r.position.readPosition(func(c int) float32 { return x.Number(i, c) }, func(c int) string { return x.Category(i, c) })
-			page.Position = append(page.Position, e.FindRow(position))
+			page.Position = append(page.Position, e.FindRow(r.position.readFrom(x.Request, i)))
 		}
 	}
 	if r.counts == nil {

@@ -103,7 +103,11 @@ func (s *Sampler) Batch(b *Batch, step ringleader.Step, shard ringleader.Shard) 
 	b.Step, b.Shard = step, shard
 	b.Reset()
 	for _, x := range s.examplesOf(step, shard) {
+		first := len(b.Labels)
 		s.reader.AddExample(b, x, Showing{View: s.drawView(step, x), AsOf: x})
+		for i := first; i < len(b.Labels); i++ {
+			b.Labels[i] = hideHeldOut(b.Labels[i], x.TimeMS(), s.reader.log.ranking.LabelCutsMS)
+		}
 	}
 }
 

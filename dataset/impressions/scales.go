@@ -1,6 +1,7 @@
 package impressions
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -16,6 +17,9 @@ const (
 	// leastNewShare is the share of the training impressions that show a new item. Known items are
 	// hidden to reach it, or the ranker would know nothing about the first item that a shop adds.
 	leastNewShare = .03
+	// The training covers the items with few impressions if it has so many of them, or one in so
+	// many.
+	leastCovered, oneInCovered = 500, 200
 )
 
 // drawKnownTime draws up to when a training request knows the data. A quarter of the requests know
@@ -49,6 +53,9 @@ func (l *Log) MeasureScales(ctx context.Context, e *dataset.Encoding, counts *It
 	}
 	if e.IsHourly() {
 		measured.HiddenShare = max(leastNewShare-newShare, 0)
+		if measured.LeastShown = s.findLeastShown(); e.Scales != nil {
+			measured.LeastShown = min(measured.LeastShown, e.LeastShown)
+		}
 		s.addLimits(counts)
 	}
 	for i, values := range s.values {
@@ -71,6 +78,8 @@ type counterSample struct {
 	clock  counterClock
 	layout counterLayout
 	values [][]float64 // by counter
+	shown  []int32     // the earlier impressions of each known item
+	stride int64       // the impressions for which one of these stands
 }
 
 func (s *counterSample) addValue(i int, x float64) { s.values[i] = append(s.values[i], x) }
@@ -95,6 +104,7 @@ func (s *counterSample) eachDraw(all []*timelines, use func(of *timelines, owner
 	var total, passed, next int64
 	eachHour(func(_ *timelines, _, _, impressions int32) { total += int64(impressions) })
 	stride := total/scaleImpressions + 1
+	s.stride = cmp.Or(s.stride, stride) // the items come first
 	eachHour(func(of *timelines, owner, hour, impressions int32) {
 		for passed += int64(impressions); next < passed; next += stride {
 			knownMS := drawKnownTime(counter.Key(0, counter.Staleness, uint64(next)), int64(hour)*hourMS+hourMS/2)
@@ -107,12 +117,24 @@ func (s *counterSample) eachDraw(all []*timelines, use func(of *timelines, owner
 func (s *counterSample) drawItems(counts *ItemCounts) (newShare float64) {
 	var all, unknown float64
 	s.eachDraw([]*timelines{counts.shown}, func(_ *timelines, item, hour int32) {
-		if all++; !counts.isKnown(item, hour) {
+		ofItem := counts.readItem(item, hour)
+		if all++; counts.isKnown(item, hour) {
+			s.shown = append(s.shown, ofItem.shown)
+		} else {
 			unknown++
 		}
-		s.layout.eachCounter(theItem, new(counts.readItem(item, hour)), s.addValue)
+		s.layout.eachCounter(theItem, &ofItem, s.addValue)
 	})
 	return unknown / max(all, 1)
+}
+
+// findLeastShown returns dataset.Encoding.LeastShown.
+func (s *counterSample) findLeastShown() int32 {
+	if len(s.shown) == 0 {
+		return 0
+	}
+	slices.Sort(s.shown)
+	return s.shown[min(len(s.shown)/oneInCovered, int(leastCovered/s.stride))]
 }
 
 func (s *counterSample) drawUsers(ctx context.Context, like *ItemCounts) error {

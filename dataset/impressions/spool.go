@@ -94,9 +94,10 @@ func (s *spool) writeRecord(startMS int64, id string, shown []Impression, isOld 
 
 // record has impressions of one user on one day.
 type record struct {
-	id    string
-	shown []Impression
-	isOld bool
+	pieceItems int // of a stored day, see dataset.DayPart
+	id         string
+	shown      []Impression
+	isOld      bool
 }
 
 // readDay returns a function that gives the next record of a day, or nil at the end. It may be

@@ -50,8 +50,8 @@ func (w *writer) newSummarizer() *summarizer {
 	return s
 }
 
-func (s *summarizer) addRequest(request []Impression) {
-	s.Requests += countRequests(request)
+func (s *summarizer) addRequest(request []Impression, ofPart int) {
+	s.Requests += countRequests(request, ofPart)
 	for i := range request {
 		x := &request[i]
 		s.Counts.addImpression(x.Labels)

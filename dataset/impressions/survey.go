@@ -48,13 +48,14 @@ func (s *survey) addRequests(p period, requests int, impressions int64, surfaces
 }
 
 // surveyDays completes the description of the ranking. It reads the impressions of a day only if a
-// time of the window divides them.
+// time of the window divides them, or if some of their labels are held out.
 func (w *writer) surveyDays(ctx context.Context) error {
 	r := w.ranking
 	s := &survey{surfaces: map[int32]bool{}, fit: newEncodingFit(w.columns)}
 	for i := range r.Archive.Days {
 		day, surveyDay := &r.Archive.Days[i], w.surveyWholeDay
-		if w.periodOf(day.FirstMS) != w.periodOf(day.LastMS) {
+		hidesLabels := w.periodOf(day.FirstMS) == training && hideHeldOut(0, day.LastMS, r.LabelCutsMS) != 0
+		if w.periodOf(day.FirstMS) != w.periodOf(day.LastMS) || hidesLabels {
 			surveyDay = w.surveyDividedDay
 		}
 		if err := surveyDay(ctx, s, day); err != nil {
@@ -111,10 +112,11 @@ func (w *writer) surveyDividedDay(ctx context.Context, s *survey, day *dataset.D
 			surfaces = surfaces[:0]
 			for i := range request {
 				surfaces = append(surfaces, request[i].Surface)
+				request[i].Labels = hideHeldOut(request[i].Labels, request[i].TimeMS, w.ranking.LabelCutsMS)
 			}
 			p := w.periodOf(request[0].TimeMS)
-			if s.addRequests(p, countRequests(request), int64(len(request)), slices.Compact(surfaces)...); p == training && !isHeldout {
-				trained.addRequest(request)
+			if s.addRequests(p, countRequests(request, user.pieceItems), int64(len(request)), slices.Compact(surfaces)...); p == training && !isHeldout {
+				trained.addRequest(request, user.pieceItems)
 			}
 		}
 	}

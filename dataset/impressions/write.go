@@ -39,6 +39,9 @@ func HashName(name string) int64 { return int64(xxhash.Sum64String(spelling.Cano
 // OwnChunk returns the chunk of a request that is sorted by itself.
 func (x *Impression) OwnChunk() int64 { return int64(counter.At(uint64(x.Key), uint64(x.TimeMS))) }
 
+// UnsentCategory stands for the value of the catalogue, see Source.OrFromCatalogue.
+const UnsentCategory int32 = -1
+
 // Window has the times that divide the impressions. A ranker trains from StartMS to before CutMS,
 // and is evaluated from there to before UntilMS. All other impressions only feed the counters.
 type Window struct{ StartMS, CutMS, UntilMS int64 }
@@ -78,8 +81,13 @@ type Source struct {
 	// FromCatalogue lists the columns that the new impressions take from their items. The numbers
 	// come first.
 	FromCatalogue []int
-	// OrFromCatalogue lists further columns, for the impressions in which their value is missing.
+	// OrFromCatalogue lists further columns, for the impressions in which their value is an
+	// infinite number or UnsentCategory.
 	OrFromCatalogue []int
+	// New impressions before this time may be twins of old ones, see adoptTwins.
+	TwinsBeforeMS int64
+	// SkippedDays are dates of the old data set whose impressions are dropped.
+	SkippedDays []string
 
 	// Tables describes the items. Write sets its other fields.
 	Tables dataset.TablesSource
@@ -109,7 +117,7 @@ type Outcome struct {
 	// New impressions come from EachUser. Some of them are in their request already: Relabelled
 	// ones have added a label to it, and Repeated ones have not. Expired ones are before KeepMS.
 	New, Relabelled, Repeated, NewExpired int64
-	Expired, Erased                       int64 // impressions of the old data set
+	Expired, Erased, Skipped              int64 // impressions of the old data set
 	// These add up to all impressions of the new data set.
 	Earlier, Training, Heldout, Evaluated, Later int64
 	// LongRequests counts the requests of the written days that have more than MaxItems items.
@@ -203,6 +211,7 @@ func (w *writer) open(ctx context.Context, work string) (err error) {
 	w.items = newItemNumbers(w.itemIDs)
 	r := w.tables.Meta().Ranking
 	r.StartMS, r.CutMS, r.UntilMS = w.StartMS, w.CutMS, w.UntilMS
+	r.LabelCutsMS = r.ChooseLabelCuts(w.WindowsMS)
 	r.Labels, r.Counters = w.Labels, NameCounters(w.Labels)
 	r.Archive = &dataset.Archive{Numbers: w.Numbers, Categories: w.Categories, Position: w.Position, WindowsMS: w.WindowsMS, Days: []dataset.Day{}}
 	w.ranking = r
@@ -349,6 +358,10 @@ func (w *writer) writeDays(ctx context.Context) error {
 
 // makeDay returns nil if a day has no impression left.
 func (w *writer) makeDay(ctx context.Context, startMS int64, old *oldDay) (*dataset.Day, error) {
+	if old.Day != nil && slices.Contains(w.SkippedDays, old.Date) {
+		w.outcome.Skipped += old.Impressions
+		return nil, nil
+	}
 	if old.Day == nil {
 		return w.writeDay(ctx, startMS, old)
 	}

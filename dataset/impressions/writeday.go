@@ -30,9 +30,10 @@ type dayWriter struct {
 	summary  *summarizer
 
 	// the part that is being filled
-	users []string
-	user  []int32 // by impression: an index of users
-	rows  []Impression
+	users      []string
+	user       []int32 // by impression: an index of users
+	rows       []Impression
+	pieceItems int
 }
 
 func nameDayFile(startMS int64, name string) string {
@@ -111,6 +112,7 @@ func (w *writer) mergeImpressions(id string, had, added []Impression) []Impressi
 	had = slices.DeleteFunc(had, func(x Impression) bool { return w.isExpired(x.TimeMS) })
 	o.Expired += int64(count - len(had))
 	adoptKeys(had, added)
+	adoptTwins(had, added, w.TwinsBeforeMS)
 	slices.SortFunc(added, w.compareRepeats) // so that the order of the rows does not matter
 	all := added
 	if len(had) > 0 {
@@ -187,7 +189,10 @@ func eachRequest(shown []Impression) iter.Seq[[]Impression] {
 }
 
 // countRequests returns as how many requests a logged one is read.
-func countRequests(request []Impression) int { return (len(request) + MaxItems - 1) / MaxItems }
+func countRequests(request []Impression, ofPart int) int {
+	length := findPieceLength(len(request), ofPart)
+	return (len(request) + length - 1) / length
+}
 
 func (d *dayWriter) addUser(ctx context.Context, id string, shown []Impression) error {
 	if len(shown) == 0 {
@@ -200,13 +205,14 @@ func (d *dayWriter) addUser(ctx context.Context, id string, shown []Impression) 
 	}
 	isHeldout := d.tables.Meta().HoldsOut(id)
 	for request := range eachRequest(shown) {
-		d.day.Requests += countRequests(request)
+		d.day.Requests += countRequests(request, pieceItems)
 		if len(request) > MaxItems {
+			d.pieceItems = pieceItems
 			d.outcome.LongRequests++
 			d.outcome.LongestRequest = max(d.outcome.LongestRequest, len(request))
 		}
 		if !isHeldout {
-			d.summary.addRequest(request)
+			d.summary.addRequest(request, pieceItems)
 		}
 		for i := range request {
 			request[i].Chunk = request[0].Chunk
@@ -229,6 +235,7 @@ func (d *dayWriter) endPart(ctx context.Context) (err error) {
 	}
 	number := len(d.day.Parts)
 	p := dataset.DayPart{FirstHash: dataset.HashID(d.users[0]), LastHash: dataset.HashID(d.users[len(d.users)-1])}
+	p.PieceItems, d.pieceItems = d.pieceItems, 0
 	if p.Impressions, err = d.writeFile(nameDayFile(d.startMS, fmt.Sprintf("part-%05d.parquet", number)), d.writeImpressions); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type ExperimentCounts struct {
 	// StrayActions estimates for each window the actions that users have posted after a login
 	// without naming a page. They count for the wrong arm, or for none.
 	StrayActions []int64
+	Matches      [][]Matches // by window, of the actions since the period began
 
 	// These count in the period's time, whatever the experiment.
 	Rows, LostRows                 int64

@@ -5,9 +5,10 @@
 //
 //	pages/DATE/HOUR-SERVER-NUMBER.parquet     a row for each item of an answer
 //	actions/DATE/HOUR-SERVER-NUMBER.parquet   a row for each posted action
+//	status/SERVER.json                        the Status of each writer
 //
-// A file has rows of one hour (UTC), and never changes. docs/reference/experiments.md describes the
-// columns. Writer writes the log, and package importer joins its two tables.
+// A file of a table has rows of one hour (UTC), and never changes. docs/reference/experiments.md
+// describes the columns. Writer writes the log, and package join reads it.
 package served
 
 import (
@@ -19,10 +20,11 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
-// The folders of the two tables.
+// The folders of the two tables, and of the status files.
 const (
 	PagesDir   = "pages"
 	ActionsDir = "actions"
+	StatusDir  = "status"
 )
 
 // A feature has a column for its numbers and one for its texts, so that a column has the same type
@@ -31,6 +33,9 @@ const (
 	NumberPrefix = "number_"
 	TextPrefix   = "text_"
 )
+
+// NullSeparator is between the names in the column null_features. No name has a control character.
+const NullSeparator = "\n"
 
 // Page is a successful answer.
 type Page struct {
@@ -50,8 +55,14 @@ type Page struct {
 	Scores   []float64
 	Features []NamedFeature // each with one value, or with one for each item
 
-	receivedUS int64 // by the server's clock; no two pages of a server have the same
-	lostRows   int64 // that the server has dropped since its last page
+	receipt
+	lostRows int64 // that the server has dropped since its last page
+}
+
+// receipt says when a writer has got a page or an action.
+type receipt struct {
+	sequence   int64 // counts both from 1, whatever the clock does
+	receivedUS int64
 }
 
 // NamedFeature is a feature with its name in small letters.
@@ -67,7 +78,7 @@ type Action struct {
 	TimeMS                    int64
 	Duration                  float32
 
-	receivedUS int64
+	receipt
 }
 
 // File is a file of a log.

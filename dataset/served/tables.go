@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset/internal/table"
 )
@@ -69,8 +70,21 @@ func encodeActions(rows []*Action) ([]byte, error) {
 		table.OptionalTextField("surface", func(i int) string { return rows[i].Surface }),
 		table.NumberField("duration", func(i int) float32 { return rows[i].Duration }),
 		table.OptionalTextField("request", func(i int) string { return rows[i].Request }),
-		table.Int64Field("received_us", func(i int) int64 { return rows[i].receivedUS }))
+		table.Int64Field("received_us", func(i int) int64 { return rows[i].receivedUS }),
+		table.Int64Field("sequence", func(i int) int64 { return rows[i].sequence }))
 	return file.Bytes(), err
+}
+
+// listNulls names the features that a page has, but without a value for the item at a place. In the
+// features' own columns, that looks the same as a feature that only other pages have.
+func (p *Page) listNulls(place int) string {
+	var names []string
+	for i := range p.Features {
+		if number, text := p.Features[i].Value(place); math.IsNaN(number) && text == "" {
+			names = append(names, p.Features[i].Name)
+		}
+	}
+	return strings.Join(names, NullSeparator)
 }
 
 func encodePages(pages []*Page) ([]byte, error) {
@@ -109,6 +123,8 @@ func encodePages(pages []*Page) ([]byte, error) {
 		table.OptionalTextField("model", func(i int) string { return page(i).Model }),
 		table.OptionalTextField("ranker", func(i int) string { return page(i).Ranker }),
 		table.Int64Field("received_us", func(i int) int64 { return page(i).receivedUS }),
+		table.Int64Field("sequence", func(i int) int64 { return page(i).sequence }),
+		table.TextField("null_features", func(i int) string { return page(i).listNulls(placeOf[i]) }),
 		table.Int64Field("lost_rows", func(i int) int64 { return inFirstRow(i, page(i).lostRows) }),
 		table.Int64Field("failed_requests", func(i int) int64 { return inFirstRow(i, page(i).FailedRequests) }),
 	}

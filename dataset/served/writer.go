@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,6 +24,7 @@ const (
 	retryAfter = 5 * time.Second
 	probeLimit = 5 * time.Second
 	closeLimit = 15 * time.Second
+	lastLimit  = 2 * time.Second // for the last status
 )
 
 // Writer adds a server's rows to a log. Its methods never wait for the store, except Close, and
@@ -31,12 +33,11 @@ const (
 // If the store fails for so long that the memory is full, the writer drops all rows until it has
 // written some again. A loss is thereby a stretch of time, which hits all arms and users alike.
 type Writer struct {
-	store  checkpoints.Store
-	log    *slog.Logger
-	server string // tells this writer's files from all others
-	wake   chan struct{}
-	stop   context.CancelFunc
-	ended  chan struct{}
+	store checkpoints.Store
+	log   *slog.Logger
+	wake  chan struct{}
+	stop  context.CancelFunc
+	ended chan struct{}
 
 	mu            sync.Mutex
 	pages         []*Page
@@ -44,28 +45,30 @@ type Writer struct {
 	newBytes      int // of pages and actions
 	takenBytes    int // of chunks
 	isFull        bool
-	lastUS        int64
+	last          receipt
+	status        Status
+	isDropping    bool // the last loss of the status goes on
 	counts        RowCounts
 	reportedDrops int64 // to the log, by Page.lostRows
 
 	// One goroutine uses these at a time.
 	chunks []chunk // that are not stored yet
 	files  int     // that are
+	taken  receipt // the chunks end with this sequence, and were made at this time
 }
 
 // RowCounts counts the rows that a Writer has been given.
 type RowCounts struct{ Written, Waiting, Dropped int64 }
 
-// markName is an empty file by which a writer finds out at its start whether it may write.
-const markName = "_served"
-
 // NewWriter starts a writer. A store that is down or full is no error, since requests must be
 // answered anyway.
 func NewWriter(ctx context.Context, store checkpoints.Store, log *slog.Logger) (*Writer, error) {
-	w := &Writer{store: store, log: log, server: strings.ToLower(rand.Text()[:12]), wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	w := &Writer{store: store, log: log, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	w.status.Writer = strings.ToLower(rand.Text()[:12])
+	w.takeRows()
 	probe, cancel := context.WithTimeout(ctx, probeLimit)
 	defer cancel()
-	if err := w.putFile(probe, markName, nil); errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrFull) {
+	if err := w.writeStatus(probe); errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrFull) {
 		w.warnAboutStore(err)
 	} else if err != nil {
 		return nil, err
@@ -89,7 +92,8 @@ func (w *Writer) AddPage(p *Page) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.admitRows(len(p.Items), size) {
-		p.receivedUS, p.lostRows = w.lastUS, w.counts.Dropped-w.reportedDrops
+		p.receipt = w.last
+		p.lostRows = w.counts.Dropped - w.reportedDrops
 		w.reportedDrops = w.counts.Dropped
 		w.pages = append(w.pages, p)
 	}
@@ -100,7 +104,7 @@ func (w *Writer) AddAction(a Action) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.admitRows(1, 128+len(a.User)+len(a.Item)+len(a.Request)) {
-		a.receivedUS = w.lastUS
+		a.receipt = w.last
 		w.actions = append(w.actions, &a)
 	}
 }
@@ -114,12 +118,19 @@ func measureTexts(texts []string) (size int) {
 
 // admitRows counts rows of some bytes, and tells whether they are kept.
 func (w *Writer) admitRows(rows, size int) bool {
+	nowUS := time.Now().UnixMicro()
 	if w.isFull {
-		w.counts.Dropped += int64(rows)
+		w.dropRows(int64(rows), nowUS)
 		return false
 	}
+	w.isDropping = false
 	w.counts.Waiting += int64(rows)
-	w.lastUS = max(w.lastUS+1, time.Now().UnixMicro())
+	w.last.sequence++
+	// Readers of the previous release tell a file's pages apart by this time.
+	if behindUS := w.last.receivedUS - nowUS; behindUS >= 0 && behindUS < time.Second.Microseconds() {
+		nowUS += behindUS + 1
+	}
+	w.last.receivedUS = nowUS
 	w.newBytes += size
 	w.isFull = w.newBytes+w.takenBytes >= mostBytes
 	if w.newBytes >= writeBytes {
@@ -129,6 +140,18 @@ func (w *Writer) admitRows(rows, size int) bool {
 		}
 	}
 	return true
+}
+
+// dropRows adds rows to the present loss, or begins one.
+func (w *Writer) dropRows(rows, nowUS int64) {
+	if !w.isDropping {
+		w.isDropping = true
+		w.status.addLoss(Loss{FromUS: nowUS, UntilUS: nowUS})
+	}
+	loss := &w.status.Losses[len(w.status.Losses)-1]
+	loss.UntilUS = max(loss.UntilUS, nowUS)
+	loss.Rows += rows
+	w.counts.Dropped += rows
 }
 
 // CountRows returns the counts since the start.
@@ -150,9 +173,47 @@ func (w *Writer) Close() error {
 		err = w.writeChunks(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%d rows of the served log are lost: %w", w.CountRows().Waiting, err)
+		err = fmt.Errorf("%d rows of the served log are lost: %w", w.CountRows().Waiting, err)
 	}
-	return nil
+	w.closeStatus()
+	ctx, cancelLast := context.WithTimeout(context.Background(), lastLimit)
+	defer cancelLast()
+	if statusErr := w.writeStatus(ctx); err == nil && statusErr != nil {
+		w.log.Warn("cannot write the last status of the served log, which may then lack some losses", "dropped_rows", w.CountRows().Dropped, "error", statusErr)
+	}
+	return err
+}
+
+// closeStatus counts the rows that still wait as lost.
+func (w *Writer) closeStatus() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.taken = w.findPresent()
+	w.status.IsClosed = true
+	if w.counts.Waiting > 0 {
+		w.status.addLoss(Loss{FromUS: w.status.WrittenUS, UntilUS: w.taken.receivedUS, Rows: w.counts.Waiting})
+	}
+}
+
+// findPresent returns the last sequence, and a time that is not before its row's unless the clock
+// has been set back.
+func (w *Writer) findPresent() receipt {
+	present := receipt{w.last.sequence, time.Now().UnixMicro()}
+	if aheadUS := w.last.receivedUS - present.receivedUS; aheadUS > 0 && aheadUS <= time.Second.Microseconds() {
+		present.receivedUS += aheadUS
+	}
+	return present
+}
+
+// writeStatus says that all taken rows are written.
+func (w *Writer) writeStatus(ctx context.Context) error {
+	w.mu.Lock()
+	w.status.WrittenUS = w.taken.receivedUS
+	w.status.Sequence = w.taken.sequence
+	w.status.WrittenRows = w.counts.Written
+	text, _ := json.Marshal(&w.status) // texts and whole numbers always have JSON
+	w.mu.Unlock()
+	return w.putFile(ctx, nameStatus(w.status.Writer), text)
 }
 
 func (w *Writer) writeRegularly(ctx context.Context) {
@@ -170,6 +231,9 @@ func (w *Writer) writeRegularly(ctx context.Context) {
 		if w.writeChunks(ctx) != nil {
 			return
 		}
+		if err := w.writeStatus(ctx); err != nil && ctx.Err() == nil {
+			w.warnAboutStore(err) // the next round tries again
+		}
 	}
 }
 
@@ -179,6 +243,7 @@ func (w *Writer) takeRows() {
 	pages, actions := w.pages, w.actions
 	w.pages, w.actions = nil, nil
 	w.takenBytes, w.newBytes = w.newBytes, 0
+	w.taken = w.findPresent()
 	w.mu.Unlock()
 	w.chunks = divideRows(pages, actions)
 }
@@ -218,9 +283,7 @@ func (w *Writer) writeChunk(ctx context.Context, c chunk) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, putLimit)
-	defer cancel()
-	if err := w.putFile(ctx, nameFile(c.dir, c.timeMS, w.server, w.files), content); err != nil {
+	if err := w.putFile(ctx, nameFile(c.dir, c.timeMS, w.status.Writer, w.files), content); err != nil {
 		return err
 	}
 	w.files++
@@ -232,6 +295,8 @@ func (w *Writer) writeChunk(ctx context.Context, c chunk) error {
 }
 
 func (w *Writer) putFile(ctx context.Context, name string, content []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, putLimit)
+	defer cancel()
 	hash := sha256.Sum256(content)
 	return w.store.Put(ctx, name, bytes.NewReader(content), int64(len(content)), hash[:], false)
 }

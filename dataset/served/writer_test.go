@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -115,6 +116,9 @@ func TestFailingStore(t *testing.T) {
 			time.Sleep(putLimit + 2*writeEvery)
 			w.AddPage(makePage("later", hourMS))
 			noError(t, w.Close())
+			if s := readStatus(t, store); s.CountLost(0, math.MaxInt64) != counts.Dropped || len(s.Losses) != 1 || s.WrittenRows != counts.Waiting+2 {
+				t.Errorf("%s: the status is %+v; want %+v", name, s, counts)
+			}
 			if got, lost := readLog(t, store, PagesDir); int64(len(got)) != counts.Waiting+2 || lost != counts.Dropped {
 				t.Errorf("%s: the log has %d rows and %d lost ones; want each of %+v once", name, len(got), lost, counts)
 			}
@@ -135,4 +139,72 @@ func TestStoreThatNeverWorks(t *testing.T) {
 			t.Errorf("at the start: %v", err)
 		}
 	})
+}
+
+func readStatus(t *testing.T, store checkpoints.Store) Status {
+	t.Helper()
+	all, err := ReadStatuses(t.Context(), store)
+	if err != nil || len(all) != 1 {
+		t.Fatalf("%+v, %v; want one status", all, err)
+	}
+	return all[0]
+}
+
+// TestStatusHoldsWindowsOpen: a running writer promises only what it has written, also while it has
+// no traffic. Once it has closed or fallen silent, it holds nothing back.
+func TestStatusHoldsWindowsOpen(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		store, began := mem.New(), time.Now()
+		w := startWriter(t, store)
+		expectWritten := func(when string, want time.Time) {
+			t.Helper()
+			synctest.Wait()
+			if got := FindWrittenMS([]Status{readStatus(t, store)}, time.Now()); got != want.UnixMilli() {
+				t.Errorf("%s: written up to %v, want %v", when, time.UnixMilli(got).Sub(began), want.Sub(began))
+			}
+		}
+		time.Sleep(writeEvery / 2)
+		w.AddAction(Action{User: "u", Item: "a"})
+		expectWritten("with a waiting row", began)
+		time.Sleep(2 * writeEvery)
+		expectWritten("without traffic", began.Add(2*writeEvery))
+		store.Refuse("put", checkpoints.ErrFull)
+		time.Sleep(2 * writeEvery)
+		expectWritten("while the store is full", began.Add(2*writeEvery))
+		time.Sleep(silentAfter)
+		expectWritten("after a long silence", time.Now())
+		store.Inject(nil)
+		noError(t, w.Close())
+		time.Sleep(time.Second)
+		expectWritten("after the end", time.Now())
+	})
+}
+
+// TestLossAtTheEnd: the status has the rows that a server without any page could not write.
+func TestLossAtTheEnd(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		store := mem.New()
+		w := startWriter(t, store)
+		store.Inject(func(op mem.Op) (f mem.Fault) {
+			if strings.HasPrefix(op.Name, ActionsDir) {
+				f.Err = checkpoints.ErrFull
+			}
+			return f
+		})
+		w.AddAction(Action{User: "u", Item: "a"})
+		w.AddAction(Action{User: "u", Item: "b"})
+		if err, s := w.Close(), readStatus(t, store); err == nil || !s.IsClosed || s.CountLost(0, math.MaxInt64) != 2 {
+			t.Errorf("%v, %+v; want 2 lost rows", err, s)
+		}
+	})
+}
+
+func TestStatusStaysSmall(t *testing.T) {
+	var s Status
+	for i := range int64(3 * mostLosses) {
+		s.addLoss(Loss{FromUS: 10 * i, UntilUS: 10*i + 1, Rows: 1})
+	}
+	if len(s.Losses) != mostLosses || s.CountLost(0, math.MaxInt64) != 3*mostLosses || s.CountLost(0, 0) == 0 {
+		t.Errorf("%+v", s)
+	}
 }

@@ -1,6 +1,7 @@
 """The daily loop with Airflow 3: a task for each step of nightly.sh. Put this file into the folder of
 your DAGs and nightly.sh onto the PATH. Set JOB (a job file) and SHOP (the folder that nightly.sh
-describes) in the environment of the workers. For a ranker, also set RANKER to its job file.
+describes) in the environment of the workers. For a ranker, also set RANKER to its job file,
+and to train it on the served log, ADD_FLAGS to "--served PLACE --windows click=30m,buy=7d".
 
 A run extends the published data set up to the day before its date, so retirements and erasures
 carry over. The task "train" trains from scratch if the model is a week old, and else does nothing.

@@ -6,10 +6,12 @@
 # and embeds. The week's first night trains a model from scratch. Readers of s3://vectors/shop get the
 # new vectors when they are complete.
 #
-# For a ranker, import with --requests, write each day's impressions to /logs/_shown/DATE.csv, and add
-# ranker.yaml to the job files. Each night then trains a ranker without the last day, and compares it
-# with the published one on that day. Unless it is clearly worse, the job trains again on all days, and
-# writes that ranker's URL to /logs/.current-ranker, which "serve --ranker" can follow.
+# For a ranker, add ranker.yaml to the job files. Either import with --requests and write each day's
+# impressions to /logs/_shown/DATE.csv, or write "--served URL --windows click=30m,buy=7d" to the file
+# /logs/.served. Each night then trains a ranker without the labels that the published one has not seen,
+# and compares the two on these. Unless it is clearly worse, or too few users have a label so far, the job
+# trains again on all days, and writes that ranker's URL to /logs/.current-ranker, which "serve --ranker"
+# can follow.
 #
 # The week's Monday (Truncate by 168 hours) is the key of the job and the name of its store. So a retry
 # continues from the newest checkpoint, and the other nights find the job done. A workflow that is
@@ -49,6 +51,7 @@ spec:
               week=/logs/.week-{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}
               shown=()
               [[ ! -d /logs/_shown ]] || shown=(--daily-requests /logs/_shown --rank-cut end)
+              [[ ! -s /logs/.served ]] || read -ra shown <<<"$(</logs/.served) --rank-cut end"
               base=
               until [[ $base && $base == "$(</logs/.current-data)" ]]; do # again after a recall
                 base=$(</logs/.current-data)
@@ -117,13 +120,22 @@ spec:
               [[ -s /logs/.ranker-$day ]] || cp /logs/.current-data "/logs/.ranker-$day" # a retry keeps its data
               until=$(ringleader data describe "$(<"/logs/.ranker-$day")" --json | grep '"until_ms"')
               [[ ! -s /logs/.ranked-until || $until != "$(</logs/.ranked-until)" ]] || exit 0 # no new impression
+              [[ ! -s /logs/.lost-until || $until != "$(</logs/.lost-until)" ]] || exit 0 # this trial has lost
               if [[ -s /logs/.current-ranker && $(</logs/.current-ranker) != */$day ]]; then
-                ringleader data add "$(<"/logs/.ranker-$day")" --rank-cut last-day --out "s3://data/shop/$day-trial"
+                # After a trial has lost, the next one gets that night's data too.
+                cut=last-day ranked=$(cat /logs/.{ranked,lost}-until 2>/dev/null | tr -dc '0-9\n' | sort -n | tail -1)
+                [[ -z $ranked ]] || ((ranked >= ${until//[^0-9]/} - 86400000)) || cut=$(((ranked + 999) / 1000))
+                ringleader data add "$(<"/logs/.ranker-$day")" --rank-cut "$cut" --out "s3://data/shop/$day-trial"
                 ringleader job submit /jobs/ranker.yaml "--key=ranker-$day-trial" "--set=how.store=s3://runs/shop-ranker/$day-trial" \
                   "--set=what.data=s3://data/shop/$day-trial" --retry --wait --cancel-on-exit
                 if ! report=$(ringleader evaluate "s3://runs/shop-ranker/$day-trial" --against "$(</logs/.current-ranker)" \
-                  --data "s3://data/shop/$day-trial" --require not-worse --json); then
-                  [[ $report == *'"verdict": "worse"'* ]] # any other failure fails the night
+                  --data "s3://data/shop/$day-trial" --require not-worse 2>&1); then
+                  echo "$report"
+                  if [[ $report == *'clearly worse than --against'* ]]; then
+                    echo "$until" >/logs/.lost-until
+                  else
+                    [[ $report == *'objection few-users:'* ]] # any other failure fails the night
+                  fi
                   echo "the published ranker stays" && exit 0
                 fi
               fi

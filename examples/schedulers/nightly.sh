@@ -23,8 +23,13 @@
 #   rankers/DAY            a ranker for each night
 #   current-ranker         a link to the published one, for ringleader serve --ranker
 #
-# Each night first trains a ranker without the last day, and compares it with the published one on that
-# day. Unless it is clearly worse, the job trains again on all days, and that ranker is published.
+# To train on the servers' own log instead of shown, put "--served PLACE --windows click=30m,buy=7d" into
+# ADD_FLAGS.
+#
+# Each night first trains a ranker without the labels that the published one has not seen, and compares
+# the two on these. Unless it is clearly worse, the job trains again on all days, and that ranker is
+# published. If too few users have a label, the published ranker stays until later nights have more.
+# GATE_FLAGS has further flags of "evaluate", such as "--waive few-users:hide".
 #
 # Each night extends the data set that current-data names, so whatever you retire or erase there stays
 # gone. That data set records which logs it has. ADD_FLAGS has further flags of "data add", such as
@@ -40,7 +45,11 @@ week_ago=$(date -ud "$day 7 days ago" +%F)
 if [[ $previous > $week_ago ]]; then model=$previous; else model=$day; fi
 run=$SHOP/runs/$model
 read -ra add_flags <<<"${ADD_FLAGS:-}"
-[[ -z ${RANKER:-} ]] || add_flags+=(--daily-requests "$SHOP/shown" --rank-cut end)
+read -ra gate_flags <<<"${GATE_FLAGS:-}"
+if [[ -n ${RANKER:-} ]]; then
+  [[ " ${ADD_FLAGS:-}" == *" --served"* ]] || add_flags+=(--daily-requests "$SHOP/shown")
+  add_flags+=(--rank-cut end)
+fi
 
 # A scheduler runs each step in a new process, so the steps leave notes for each other.
 read_note() { [[ ! -f $SHOP/nights/$1 ]] || cat "$SHOP/nights/$1"; }
@@ -83,17 +92,32 @@ train() { [[ $model == "$previous" ]] || submit "$job" "$run" "nightly-$day" "$d
 # find_until DATA prints where the impressions of a data set end.
 find_until() { grep -m1 '"until_ms"' "$SHOP/$1/dataset.json" || echo none; }
 
+# choose_cut prints where the published ranker's data ended, but holds out at least a day. After a trial
+# has lost, the next one gets that night's data too, or it would lose again in the same way.
+choose_cut() {
+  local ranked until
+  ranked=$({ read_note ranked-until && read_note lost-until; } | tr -dc '0-9\n' | sort -n | tail -1)
+  until=$(find_until "$data" | tr -dc 0-9)
+  if [[ -n $ranked ]] && ((ranked < until - 86400000)); then echo $(((ranked + 999) / 1000)); else echo last-day; fi
+}
+
 # judge_ranker notes whether tonight's ranker has passed. Any other failure of evaluate fails the night.
 judge_ranker() {
   local trial=$SHOP/trials/$day
   if [[ ! -f $trial/data/dataset.json ]]; then
-    ringleader data add "$SHOP/$data" --rank-cut last-day --out "$trial/data" || return
+    ringleader data add "$SHOP/$data" --rank-cut "$(choose_cut)" --out "$trial/data" || return
   fi
   write_note "$day.trial-data" "trials/$day/data" && submit "$RANKER" "$trial/ranker" "trial-$day" "$day.trial-data" || return
-  if ringleader evaluate "$trial/ranker" --against "$SHOP/current-ranker" --data "$trial/data" --require not-worse --json="$trial/report"; then
+  if RINGLEADER_ERROR_FILE=$trial/error ringleader evaluate "$trial/ranker" --against "$SHOP/current-ranker" --data "$trial/data" \
+    --require not-worse "${gate_flags[@]}" --json="$trial/report"; then
     write_note "$day.verdict" passed
   else
-    grep -q '"verdict": "worse"' "$trial/report" && write_note "$day.verdict" worse
+    cat "$trial/error" >&2
+    if grep -q 'clearly worse' "$trial/error"; then
+      write_note lost-until "$(find_until "$data")" && write_note "$day.verdict" worse
+    else
+      grep -q '"few-users:' "$trial/error" && write_note "$day.verdict" undecided
+    fi
   fi && rm -r "$trial"
 }
 
@@ -102,7 +126,7 @@ rank() {
   add || return
   [[ $(find_until "$data") != "$(read_note ranked-until)" ]] || return 0 # no new impression
   if [[ -e $SHOP/current-ranker && -z $(read_note "$day.verdict") ]]; then judge_ranker || return; fi
-  if [[ $(read_note "$day.verdict") == worse ]]; then
+  if [[ $(read_note "$day.verdict") =~ worse|undecided ]]; then
     echo "the published ranker stays" >&2
   else
     submit "$RANKER" "$SHOP/rankers/$day" "ranker-$day" "$day.ranker-data" && write_note "$day.ranker" "rankers/$day"

@@ -70,6 +70,10 @@ const (
 	LateImpressions Kind = "late-impressions"
 	// VanishedLabel: a day has no impression with a label that was common before.
 	VanishedLabel Kind = "vanished-label:NAME"
+	// EarlyActions: the actions behind a label are dated before the served pages that caused them.
+	EarlyActions Kind = "early-actions:NAME"
+	// FewUsers: too few users have a label for a comparison of two rankers to show a fault.
+	FewUsers Kind = "few-users:NAME"
 	// SeenLabels: a model of user vectors has trained on the actions that a ranker is to predict.
 	SeenLabels Kind = "seen-labels"
 	// LeakingFeature: a feature of the impressions all but determines a label.
@@ -105,7 +109,7 @@ var kinds = []Kind{
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints, OuterAutocast,
 	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, UnmergedMetric, LostOutputs,
 
-	LateImpressions, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
+	LateImpressions, EarlyActions, FewUsers, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
 }
 
 // Name returns the name of the objection to a subject. A Kind without a placeholder ignores it.

@@ -35,6 +35,8 @@ type Ranker struct {
 	Cross     int     `yaml:"cross" json:"cross"`     // cross layers (DCN v2)
 	Hidden    int     `yaml:"hidden" json:"hidden"`   // width of the first layer behind them
 	Dropout   float64 `yaml:"dropout" json:"dropout"` // [0, 1)
+	// FollowRates adds to each logit how far the last known day's rate was from its mean.
+	FollowRates bool `yaml:"follow_rates" json:"follow_rates,omitzero"`
 	// Encoding is the packed dataset.Encoding of the ranker that this job forks or starts from.
 	// Submitting the job fills it in. It follows from that checkpoint, and is no part of the
 	// digest.

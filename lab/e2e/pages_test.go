@@ -4,8 +4,10 @@ import (
 	"context"
 	_ "embed" // the script that inspects a page
 	"encoding/json"
+	"fmt"
 	"html"
 	"html/template"
+	"log/slog"
 	"net/url"
 	"os"
 	"os/exec"
@@ -15,6 +17,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/checkpoints/file"
+	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -44,13 +48,39 @@ func TestPages(t *testing.T) {
 	run, _ := runLocal(t, job, "--workers", "2", "--fault", "kill:worker:1@12")
 	evaluation := filepath.Join(t.TempDir(), "evaluation.html")
 	mustRun(t, "evaluate", "--checkpoint", run, "--data", filepath.Join(filepath.Dir(job), "data"), "--staleness", "once,daily,realtime", "--html", evaluation)
-	for _, path := range []string{filepath.Join(run, "report.html"), evaluation} {
+	for _, path := range []string{filepath.Join(run, "report.html"), evaluation, writeExperimentPage(t)} {
 		page, err := os.ReadFile(path)
 		noError(t, err)
 		for _, problem := range inspectPage(t, browser, string(page)) {
 			t.Errorf("%s: %s", filepath.Base(path), problem)
 		}
 	}
+}
+
+// writeExperimentPage returns the report on a better arm, a worse one and an unclear one, and on a
+// label that nobody has.
+func writeExperimentPage(t *testing.T) (path string) {
+	dir := t.TempDir()
+	store, err := file.Open(dir)
+	noError(t, err)
+	defer store.Close()
+	log, err := served.NewWriter(t.Context(), store, slog.New(slog.DiscardHandler))
+	noError(t, err)
+	arms := []string{"control", "PinnerFormer+real-time", "worse", "same"}
+	for k := range 1200 {
+		user, timeMS := fmt.Sprint("u", k), shopTime(0).UnixMilli()+int64(k+1)*60_000
+		log.AddPage(&served.Page{
+			Request: user, User: user, TimeMS: timeMS, Items: []string{"a"}, Scores: []float64{1},
+			Experiment: "march", Arm: arms[k%4], Shares: strings.Join(arms, "=25,") + "=25",
+		})
+		if k/4%10 < []int{4, 7, 2, 4}[k%4] {
+			log.AddAction(served.Action{User: user, Item: []string{"a", "found"}[k/4%2], Type: "click", TimeMS: timeMS + 1})
+		}
+	}
+	noError(t, log.Close())
+	path = filepath.Join(dir, "experiment.html")
+	mustRun(t, "experiment", dir, "--windows", "click=30m,buy=1h", "--html", path)
+	return path
 }
 
 // TestPageProblemsAreFound checks that inspectPage finds each kind of problem.

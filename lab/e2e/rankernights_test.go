@@ -2,16 +2,20 @@ package e2e
 
 import (
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/app/open"
+	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -43,6 +47,74 @@ func newRankingShop(t *testing.T, rows []pagelog.Row, importedDays int) *shop {
 	return s
 }
 
+// startSchedulers starts a cluster. runNight runs the examples for cron and for Argo, with further
+// variables for the first. isPublished tells whether both have published a day's ranker.
+func (s *shop) startSchedulers(lastDay int, variables ...string) (runNight func(day int), isPublished func(day int) bool) {
+	t := s.T
+	d := startCoordinator(t)
+	d.startWorker("w0", "cpu")
+	run := func(command ...string) {
+		cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "SHOP="+s.dir, "PAUSE=0",
+			"RANKER="+s.path("ranker.yaml"), "RINGLEADER_COORDINATORS="+d.flags[1], "RINGLEADER_TOKEN_FILE="+d.flags[3])
+		cmd.Env = append(cmd.Env, variables...)
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%q: %v\n%s", command, err, out)
+		}
+		t.Logf("%s", out) // a failure then shows the verdicts
+	}
+	argoPaths := strings.NewReplacer("/jobs", s.dir, "/logs/_shown", s.path("shown"), "/logs", s.path("logs"),
+		"s3://runs/shop", s.path("argo"), "s3://data/shop", s.path("argo-data"), "--key=ranker", "--key=argo")
+	noError(t, os.WriteFile(s.path("logs", ".current-data"), []byte(s.data(lastDay)), 0o644))
+	runNight = func(day int) {
+		run("../../examples/schedulers/nightly.sh", s.job, shopDay(day))
+		run(argoCommand(t, "add", day, argoPaths)...)
+		run(argoCommand(t, "rank", day, argoPaths)...)
+	}
+	isPublished = func(day int) bool {
+		want := digestOf(t, s.path("rankers", shopDay(day)))
+		argoRanker := strings.TrimSpace(readFile(t, s.path("logs", ".current-ranker")))
+		return digestOf(t, s.path("current-ranker")) == want && digestOf(t, argoRanker) == want
+	}
+	return runNight, isPublished
+}
+
+// TestNightlyRankerOnAServedLog: from the second day on, only 19 users come each day. Both examples
+// keep the published ranker, until the days since then have enough users together.
+func TestNightlyRankerOnAServedLog(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	const importedDays = 8
+	rows := slices.DeleteFunc(pagelog.Draw(1, 60), func(r pagelog.Row) bool {
+		customer, err := strconv.Atoi(strings.TrimPrefix(r.User, "c"))
+		return r.Day() > importedDays && (err != nil || customer/19 != r.Day()%3)
+	})
+	s := newRankingShop(t, rows, importedDays)
+	store, err := file.Open(s.path("pages"))
+	noError(t, err)
+	defer store.Close()
+	log, err := served.NewWriter(t.Context(), store, slog.New(slog.DiscardHandler))
+	noError(t, err)
+	for k, r := range pagelog.SelectDays(rows, importedDays, pagelog.Days) {
+		price, _ := strconv.ParseFloat(r.Price, 64) // an empty one becomes 0
+		log.AddPage(&served.Page{
+			Request: strconv.Itoa(k), User: r.User, TimeMS: r.TimeMS, Items: []string{r.Item}, Scores: []float64{0},
+			Features: []served.NamedFeature{{Name: "price", Feature: served.Feature{Numbers: []float64{price}}}},
+		})
+	}
+	noError(t, log.Close())
+	noError(t, os.RemoveAll(s.path("shown")))
+	flags := "--served " + s.path("pages") + " --windows click=30s"
+	noError(t, os.WriteFile(s.path("logs", ".served"), []byte(flags), 0o644))
+	runNight, isPublished := s.startSchedulers(importedDays-1, "ADD_FLAGS="+flags)
+	for _, night := range []struct{ day, published int }{{8, 8}, {9, 8}, {11, 11}} {
+		if runNight(night.day); !isPublished(night.published) {
+			t.Errorf("day %d: cron and Argo do not both have the ranker of day %d", night.day, night.published)
+		}
+	}
+}
+
 // TestNightlyRanker runs the examples for cron and for Argo with impressions. Both miss a night,
 // and repeat one. Each night's ranker trains on all impressions so far, unless its trial fails, and
 // a server can use it.
@@ -52,30 +124,7 @@ func TestNightlyRanker(t *testing.T) {
 	const importedDays = 8
 	rows := pagelog.Draw(1, 60)
 	s := newRankingShop(t, rows, importedDays)
-	d := startCoordinator(t)
-	d.startWorker("w0", "cpu")
-	run := func(command ...string) {
-		cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
-		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "SHOP="+s.dir, "PAUSE=0",
-			"RANKER="+s.path("ranker.yaml"), "RINGLEADER_COORDINATORS="+d.flags[1], "RINGLEADER_TOKEN_FILE="+d.flags[3])
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%q: %v\n%s", command, err, out)
-		}
-	}
-	argoPaths := strings.NewReplacer("/jobs", s.dir, "/logs/_shown", s.path("shown"), "/logs", s.path("logs"),
-		"s3://runs/shop", s.path("argo"), "s3://data/shop", s.path("argo-data"), "--key=ranker", "--key=argo")
-	noError(t, os.WriteFile(s.path("logs", ".current-data"), []byte(s.data(importedDays-1)), 0o644))
-
-	runNight := func(day int) {
-		run("../../examples/schedulers/nightly.sh", s.job, shopDay(day))
-		run(argoCommand(t, "add", day, argoPaths)...)
-		run(argoCommand(t, "rank", day, argoPaths)...)
-	}
-	isPublished := func(day int) bool {
-		want := digestOf(t, s.path("rankers", shopDay(day)))
-		argoRanker := strings.TrimSpace(readFile(t, s.path("logs", ".current-ranker")))
-		return digestOf(t, s.path("current-ranker")) == want && digestOf(t, argoRanker) == want
-	}
+	runNight, isPublished := s.startSchedulers(importedDays - 1)
 	// The first ranker has hardly trained, so the next one is clearly better.
 	job := readFile(t, s.path("ranker.yaml"))
 	setEpochs := func(epochs string) {
@@ -97,6 +146,7 @@ func TestNightlyRanker(t *testing.T) {
 		}
 	}
 	setEpochs("steps: 1")
+	runNight(11)
 	if runNight(11); !isPublished(10) {
 		t.Error("a clearly worse ranker has replaced the published one")
 	}

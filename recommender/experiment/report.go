@@ -41,7 +41,10 @@ type LabelReport struct {
 	Label  string   `json:"label"`
 	Window string   `json:"window"`
 	Arms   []Figure `json:"arms"`
-	Cap    int64    `json:"cap"` // the most actions of one user that count in a lift
+	// Of the Posted actions of all users since the period began, Unmatched ones label no page.
+	Posted    int64 `json:"posted_actions"`
+	Unmatched int64 `json:"unmatched_actions"`
+	Cap       int64 `json:"cap"` // the most actions of one user that count in a lift
 	// UsesEarlierActions says that the lifts are adjusted for actions before the experiment.
 	UsesEarlierActions bool `json:"uses_earlier_actions"`
 }
@@ -85,14 +88,20 @@ func NewReport(c *served.ExperimentCounts, windows []served.Window, waivers obje
 		}
 		r.Arms = append(r.Arms, ArmReport{arm.Name, arm.Share, counts[i].Users})
 	}
+	var early []objection.Objection
 	for l, w := range windows {
 		var arms [][]served.UserGroup
 		for _, arm := range counts {
 			arms = append(arms, arm.Labels[l])
 		}
-		r.Labels = append(r.Labels, reportLabel(d, w, arms))
+		label := reportLabel(d, w, arms)
+		if l < len(c.Matches) {
+			label.Unmatched, label.Posted = served.CountUnmatched(c.Matches[l])
+			early = append(early, served.FindEarlyActions(w.Label, c.Matches[l])...)
+		}
+		r.Labels = append(r.Labels, label)
 	}
-	r.Waived = slices.Concat(findMixedShares(c), r.findUnequalShares(), findFailures(d, counts), findLoss(c), r.findSplitUsers(c))
+	r.Waived = slices.Concat(findMixedShares(c), r.findUnequalShares(), findFailures(d, counts), findLoss(c), r.findSplitUsers(c), early)
 	return r, waivers.Check(r.Waived...)
 }
 
@@ -187,7 +196,7 @@ func findLoss(c *served.ExperimentCounts) []objection.Objection {
 	}
 	return []objection.Objection{objection.LostRows.Object(
 		fmt.Sprintf("the servers could not write %d of the period's %d rows, so users, pages and labels are missing", c.LostRows, c.Rows+c.LostRows),
-		"choose a time without that fault with --from and --until; the column lost_rows of the pages shows when it ended")}
+		"choose a time without that fault with --from and --until; the servers' files in the log's folder status have its times")}
 }
 
 // findSplitUsers objects if more than one action in a hundred may be missing from its arm.

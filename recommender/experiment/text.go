@@ -58,6 +58,9 @@ func (r *Report) ListNotes() (notes []string) {
 			add("The lift of %s counts at most %d actions of each user, so that a few busy users decide nothing. That leaves out %d of %d.",
 				l.Label, l.Cap, count-capped, count)
 		}
+		if l.Unmatched > 0 {
+			add("Of %d posted actions of %s, %d match no page, such as those from search. They count for their users, but in no rate.", l.Posted, l.Label, l.Unmatched)
+		}
 		if l.UsesEarlierActions {
 			add("The lifts of %s are adjusted for what the users did before the experiment.", l.Label)
 		}

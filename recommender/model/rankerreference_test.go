@@ -174,7 +174,11 @@ func (r *rankerReference) logits(b *impressions.Batch, q, i int, tower []float64
 	}
 	x = r.drop(rankDropFeatures, i, x)
 	x = r.drop(rankDropUp, i, gelu(r.linear("up", x)))
-	return plus(r.linear("heads", gelu(r.linear("middle", x))), rowOf(r.p["places.weight"], r.m.sizes.labels, b.Position[i]))
+	x = plus(r.linear("heads", gelu(r.linear("middle", x))), rowOf(r.p["places.weight"], r.m.sizes.labels, b.Position[i]))
+	for l := 0; l < len(x) && len(b.Shifts) > 0; l++ {
+		x[l] += float64(b.Shifts[q*len(x)+l])
+	}
+	return x
 }
 
 func (r *rankerReference) loss(b *impressions.Batch) (loss float64) {
@@ -202,6 +206,9 @@ func randomRequests(rng *rand.Rand, m *Ranker, past ...int) *impressions.Batch {
 	b := &impressions.Batch{Step: 3, Shard: 1, Offset: []int32{0}, PastOffset: []int32{0}, UserVector: unitRows(rng, len(past), s.user)}
 	for q, n := range past {
 		b.Request = append(b.Request, uint64(q))
+		for l := range s.labels {
+			b.Shifts = append(b.Shifts, float32(q%3-l)/4)
+		}
 		for range 1 + rng.IntN(4) {
 			b.Item, b.Surface = append(b.Item, int32(rng.IntN(s.items))), append(b.Surface, int32(rng.IntN(s.surfaces)))
 			b.Labels = append(b.Labels, int32(rng.IntN(1<<s.labels)))

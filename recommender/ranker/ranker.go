@@ -74,6 +74,9 @@ func assemble(ctx context.Context, log *impressions.Log, w job.What, e *dataset.
 	if r.Packer, err = log.NewPacker(e, w.Ranker.Past, counts); err != nil {
 		return nil, err
 	}
+	if w.Ranker.FollowRates {
+		r.Packer.FollowRates()
+	}
 	if r.Items, err = r.Network.NewRankerCatalogue(ctx, log.Data()); err != nil {
 		return nil, err
 	}

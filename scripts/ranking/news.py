@@ -1,24 +1,34 @@
 """Trains a ranker on a synthetic news site whose stories live for a day, and prints how it ranks.
 
-  python3 scripts/ranking/news.py --ringleader bin/ringleader [--before OLD_BINARY]
+  python3 scripts/ranking/news.py --ringleader bin/ringleader [--before OLD_BINARY] [--drift falling]
 
 A story appears every half hour, and one in each four is a hit. Each reader prefers one of
-five sections. The last two of 14 days are evaluated.
+five sections. The last two of 14 days are evaluated. With --drift, the click rate of the whole
+site changes from day to day.
 """
 
 import argparse
 import contextlib
 import json
+import math
 import random
 import subprocess
 import tempfile
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
 HOUR, DAY, START = 3600, 86400, 1_709_251_200
 DAYS, READERS, PAGES_OF_DAY, PAGE_SIZE, STORIES_OF_DAY, SECTIONS = 14, 1000, 2000, 10, 48, 5
+
+# The factor of all chances at a time, in days.
+DRIFTS: dict[str, Callable[[float], float]] = {
+    "none": lambda _: 1,
+    "falling": lambda day: 0.95**day,
+    "step": lambda day: 1 if day < DAYS - 4 else 0.7,
+    "wave": lambda day: 1 + 0.3 * math.sin(day / 2.5),
+}
 
 
 class Page(NamedTuple):
@@ -29,7 +39,7 @@ class Page(NamedTuple):
     clicks: list[bool]
 
 
-def draw_pages() -> list[Page]:
+def draw_pages(drift: Callable[[float], float]) -> list[Page]:
     rng = random.Random(1)
     appeal = [
         x
@@ -40,8 +50,9 @@ def draw_pages() -> list[Page]:
     for time in sorted(rng.randrange(DAYS * DAY - 60) for _ in range(DAYS * PAGES_OF_DAY)):
         reader, oldest = rng.randrange(READERS), time * STORIES_OF_DAY // DAY
         stories = rng.sample(range(oldest, oldest + STORIES_OF_DAY), PAGE_SIZE)
+        rate = 0.05 * drift(time / DAY)
         chances = [
-            0.05 * appeal[s] * (2 if s % SECTIONS == reader % SECTIONS else 1) for s in stories
+            rate * appeal[s] * (2 if s % SECTIONS == reader % SECTIONS else 1) for s in stories
         ]
         pages.append(
             Page(
@@ -151,8 +162,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--ringleader", required=True)
     parser.add_argument("--before", help="an earlier release, whose ranker is evaluated too")
+    parser.add_argument("--drift", choices=DRIFTS, default="none")
     o = parser.parse_args()
-    pages = draw_pages()
+    pages = draw_pages(DRIFTS[o.drift])
     first_shown = {story: page.time for page in reversed(pages) for story in page.stories}
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary)

@@ -51,9 +51,10 @@ as missing on earlier days. With "--rank-cut end", rankers train on all impressi
 now on. Otherwise the ranker's evaluation keeps its length, and moves to the last days.
 NEW shares the unchanged days of impressions with DATA, and remains complete without it.
 
---served adds the pages that servers have logged as impressions, up to the day --until.
-Their labels come from the posted actions and the data set's own, by --windows. A
-label is unknown until its window has closed, and a later call fills it in.
+--served adds the pages that servers have logged as impressions, up to --until, which
+may be a time. Their labels come from the posted actions and the data set's own, by
+--windows. A label is unknown until all sources of actions have passed the end of its
+window, and a later call fills it in.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be
 recommended before their first action.
@@ -128,15 +129,16 @@ older data sets of the same import.`,
 	f.StringVar(&o.EraseUsers, "erase-users", "", "FILE: ids of users whose rows are removed, now and from later sources")
 	f.StringVar(&o.DailyLogs, "daily-logs", "", "DIR: add the logs in this folder that DATA lacks; their names begin with a date, as in 2025-04-21.csv")
 	addRequestFlags(cmd, &o.Options)
-	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions, objection.LeakingFeature, objection.VanishedLabel,
-		objection.CorrectedLog, objection.UnrecordedErasure)
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.LateImpressions, objection.EarlyActions, objection.LeakingFeature,
+		objection.VanishedLabel, objection.CorrectedLog, objection.UnrecordedErasure)
 	f.StringVar(&o.DailyRequests, "daily-requests", "", "DIR: as --daily-logs, for impressions")
 	f.StringVar(&servedURL, "served", "", "URL: add the pages of this log of serve --served as impressions")
 	f.StringVar(&windows, "windows", "", windowsHelp+" (default: as stored)")
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests up to this time; end trains on all of them from now on, and last-day keeps the last 24 hours for the evaluation")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the last one)")
 	f.StringVar(&o.FirstDay, "first-day", "", "DATE: the first day to take from --daily-logs, --daily-requests and --served (default: where DATA ends)")
-	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs, --daily-requests and --served (required with them)")
+	f.StringVar(&o.Until, "until", "", "DATE: the last day to take from --daily-logs, --daily-requests and --served (required with them); with --served, also a time in UTC")
+	f.StringSliceVar(&o.SkipDays, "skip-day", nil, "DATE,...: leave out the impressions of these days (UTC), also those that DATA has already")
 	addCacheFlag(cmd, env)
 	cli.AddDeviceFlags(cmd, &device)
 	return cli.AddJSONSwitch(cmd, &asJSON)

@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/job/recspec"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation"
 	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
+	"github.com/ringleader-dev/ringleader/recommender/evaluation/ranking"
 )
 
 func newEvaluate(env cli.Env) *cobra.Command {
@@ -52,10 +53,12 @@ evaluate only their held-out users.
 
 For a ranking model, the report says how well it orders the items within each page, and
 how good its probabilities are. It does so for a server that gets new data every hour,
-and for one that gets them every night.
+and for one that gets them every night. If the impressions have positions, the order
+that was served gets its figures too.
 
 --against compares the model with an older one of the same kind, user by user. Rankers
-are compared on the impressions on which neither has trained.`,
+are compared on the labels that neither has seen, together and one by one. With
+--require, the command objects if too few users have one of these labels.`,
 		Example: "  ringleader evaluate demo-run/faulted --data demo-run/data\n" +
 			"  ringleader evaluate demo-run/faulted --data demo-run/data --html report.html\n" +
 			"  ringleader evaluate new-ranker --against current-ranker --data shop --require not-worse",
@@ -88,7 +91,10 @@ are compared on the impressions on which neither has trained.`,
 			}
 			if c.Job.What.Task == recspec.TaskRank {
 				compared, err := evaluateRanker(cmd, env, c, o, jsonFile, htmlFile)
-				return cmp.Or(err, checkRequirement(require, compared))
+				if err != nil || require == "" {
+					return err
+				}
+				return cmp.Or(checkRequirement(require, &compared.Comparison), o.Waivers.Check(compared.FindFewUsers()...))
 			}
 			_, stop := cli.ShowStages(cmd)
 			report, err := recommend.Evaluate(cmd.Context(), *env.Opener, c, o, cmd.ErrOrStderr())
@@ -115,7 +121,7 @@ are compared on the impressions on which neither has trained.`,
 	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "rank with the terms, and choose their weights on the window before the cut")
 	addScoreFlag(cmd, &o.Score)
 	f.BoolVar(&o.CountAllUsers, "count-all-users", false, "let popularity, item-kNN and EASE count the held-out users' actions before the cut too, as the learned score does")
-	cli.AddWaiveFlag(cmd, &o.Waivers, objection.TrainedDays)
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.TrainedDays, objection.FewUsers)
 	addCacheFlag(cmd, env)
 	cli.AddDeviceFlags(cmd, &o.Device)
 	cli.AddProgramsFlag(cmd, env.Opener)
@@ -159,7 +165,7 @@ func printEvaluation(w io.Writer, r *evaluation.Report) error {
 // evaluateRanker prints how a ranking model sorts the items that were shown to users.
 func evaluateRanker(
 	cmd *cobra.Command, env cli.Env, c *open.Checkpoint, o recommend.EvaluateOptions, jsonFile, htmlFile string,
-) (*paired.Comparison, error) {
+) (*ranking.Comparison, error) {
 	if htmlFile != "" {
 		return nil, exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}

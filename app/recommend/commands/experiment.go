@@ -26,8 +26,8 @@ whose window has closed.
 
 The report covers one period of constant shares, the newest one. It leaves out requests
 without a user or with a named arm. The command objects if the arms' users do not match
-their shares, if one arm's requests fail more often, or if the servers have dropped much
-of their log.`,
+their shares, if one arm's requests fail more often, if the servers have dropped much of
+their log, or if logins or wrong clocks separate actions from their pages.`,
 		Example: "  ringleader experiment pages --windows click=30m,buy=7d\n" +
 			"  ringleader experiment s3://shop/pages --windows click=30m --until 2025-03-14 --html report.html",
 		Args: cobra.ExactArgs(1),
@@ -50,7 +50,7 @@ of their log.`,
 	f.StringVar(&o.Experiment, "experiment", "", "NAME: the experiment (default: the newest one of the log)")
 	f.StringVar(&o.From, "from", "", "TIME: leave out earlier pages; a date, or a time in UTC")
 	f.StringVar(&o.Until, "until", "", "TIME: the last day, or the time in UTC, up to which pages and actions count and windows close (default: the newest row of the log)")
-	cli.AddWaiveFlag(cmd, &o.Waivers, objection.UnequalShares, objection.FailedRequests, objection.LostRows)
+	cli.AddWaiveFlag(cmd, &o.Waivers, objection.UnequalShares, objection.FailedRequests, objection.LostRows, objection.SplitUsers, objection.EarlyActions)
 	cli.AddJSONFlag(cmd, &jsonFile)
 	f.StringVar(&htmlFile, "html", "", "FILE: write the report as a page to this file")
 	return cmd

@@ -17,6 +17,7 @@ what:
     match: true            # count the past actions that resemble the candidate
     tower: {{printf "%-15s" .Tower}} # network over the past actions: none, mean, transformer or transact
     mask_hours: 0          # training hides up to this many hours of actions before a request
+    follow_rates: true     # the probabilities follow the site's rates of the last day
     # width: 32            # of the tower
     # heads: 2             # of its attention; a divisor of the width
     # layers: 2            # of its transformer

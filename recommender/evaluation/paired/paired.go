@@ -80,10 +80,17 @@ func average(users []User, choose func(i int) int) (now, before float64) {
 
 // String returns the verdict as a sentence.
 func (c *Comparison) String() string {
-	verdict := map[Verdict]string{
-		Better: "clearly better than", Worse: "clearly worse than", Unclear: "not clearly different from",
-	}[c.Verdict]
+	return fmt.Sprintf("The model is %s the old one: %s.", c.DescribeVerdict(), c.DescribeFigures())
+}
+
+// DescribeVerdict returns the words between the new model and the old one.
+func (c *Comparison) DescribeVerdict() string {
+	return map[Verdict]string{Better: "clearly better than", Worse: "clearly worse than", Unclear: "not clearly different from"}[c.Verdict]
+}
+
+// DescribeFigures returns both figures and their difference.
+func (c *Comparison) DescribeFigures() string {
 	metric := map[Metric]string{LogLoss: "log loss", Recall: "Recall@10"}[c.Metric]
-	return fmt.Sprintf("The model is %s the old one: %s %.4f against %.4f, a difference of %+.4f (%+.4f to %+.4f) on %d users.",
-		verdict, metric, c.New, c.Old, c.New-c.Old, c.Interval[0], c.Interval[1], c.Users)
+	return fmt.Sprintf("%s %.4f against %.4f, a difference of %+.4f (%+.4f to %+.4f) on %d users",
+		metric, c.New, c.Old, c.New-c.Old, c.Interval[0], c.Interval[1], c.Users)
 }

@@ -4,7 +4,8 @@
 // # Protocol
 //
 // The impressions are those of the requests from the ranking's cut on, which no ranker trains. Each
-// request is ranked with the user's actions before it.
+// request is ranked with the user's actions before it. A label with a window may be held out from
+// an earlier time on, see Selection.
 //
 // The figures of order sort the impressions of a chunk by the score of a label. A chunk is a
 // request, or what the import named as one. Only chunks count that have impressions with the label
@@ -38,6 +39,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,22 +63,51 @@ type Impressions struct {
 	// the first request of each one's chunk; nil if each is its own
 	firsts []int
 	counts *impressions.ItemCounts // nil until they are needed
+	fromMS int64                   // from which the counts are hourly
 }
 
 // Selection narrows the requests that Load returns. The zero value selects all.
 type Selection struct {
-	FromMS    int64 // leaves out earlier requests
-	MostUsers int   // see impressions.Log.SampleUsers
+	// LabelFromMS has for each label the time from which it is judged, if the data set holds it out
+	// by then. With it, requests before the cut count for these labels.
+	LabelFromMS []int64
+	MostUsers   int // see impressions.Log.SampleUsers
+}
+
+// findStarts returns the time from which each label is judged.
+func (s *Selection) findStarts(r *dataset.Ranking) []int64 {
+	startsMS := slices.Repeat([]int64{r.CutMS}, len(r.Labels))
+	if s.LabelFromMS != nil {
+		copy(startsMS, r.LabelCutsMS)
+	}
+	for l, fromMS := range s.LabelFromMS {
+		startsMS[l] = max(startsMS[l], fromMS)
+	}
+	return startsMS
 }
 
 // ErrNoRequests is the cause if Load finds nothing to evaluate.
 var ErrNoRequests = errors.New("no request is late enough for the evaluation")
 
+// ErrOpenWindows is a further cause if there are requests, but no known label.
+var ErrOpenWindows = errors.New("apart from those whose windows are still open")
+
 // Load returns the impressions of the requests from the ranking's cut on. They are valid until the
 // log is closed.
 func Load(ctx context.Context, log *impressions.Log, s Selection) (*Impressions, error) {
 	p := &Impressions{Meta: *log.Ranking(), log: log}
-	fromMS := max(s.FromMS, p.Meta.CutMS)
+	startsMS := s.findStarts(&p.Meta)
+	fromMS := slices.Min(startsMS)
+	p.fromMS = min(fromMS, p.Meta.CutMS)
+	hideSeen := func(labels int32, timeMS int64) int32 {
+		for l, startMS := range startsMS {
+			if timeMS < startMS {
+				labels = impressions.HideLabel(labels, l)
+			}
+		}
+		return labels
+	}
+	allUnknown := hideSeen(0, math.MinInt64)
 	for _, users := range log.SampleUsers(cmp.Or(s.MostUsers, math.MaxInt), true) {
 		if fromMS >= p.Meta.UntilMS {
 			break
@@ -85,6 +116,10 @@ func Load(ctx context.Context, log *impressions.Log, s Selection) (*Impressions,
 		if err != nil {
 			return nil, err
 		}
+		g.Requests = slices.DeleteFunc(g.Requests, func(r impressions.Request) bool {
+			judges := func(labels int32) bool { return hideSeen(labels, r.TimeMS()) != allUnknown }
+			return r.TimeMS() < p.Meta.CutMS && !slices.ContainsFunc(r.Labels(), judges)
+		})
 		p.groups = append(p.groups, g)
 		p.requests = append(p.requests, g.Requests...)
 	}
@@ -96,7 +131,7 @@ func Load(ctx context.Context, log *impressions.Log, s Selection) (*Impressions,
 		for _, labels := range r.Labels() {
 			p.User = append(p.User, r.User)
 			p.Chunk = append(p.Chunk, r.Chunk())
-			p.Labels = append(p.Labels, labels)
+			p.Labels = append(p.Labels, hideSeen(labels, r.TimeMS()))
 		}
 	}
 	var isAnyKnown bool
@@ -104,7 +139,7 @@ func Load(ctx context.Context, log *impressions.Log, s Selection) (*Impressions,
 		isAnyKnown = isAnyKnown || p.Knows(l)
 	}
 	if !isAnyKnown {
-		return nil, fmt.Errorf("%w, apart from those whose windows are still open; `ringleader data add` with an earlier --rank-cut keeps more days for it", ErrNoRequests)
+		return nil, fmt.Errorf("%w, %w; `ringleader data add` with an earlier --rank-cut keeps more days for it", ErrNoRequests, ErrOpenWindows)
 	}
 	p.findFirsts()
 	return p, nil
@@ -133,7 +168,7 @@ func (p *Impressions) findFirsts() {
 
 func (p *Impressions) countItems(ctx context.Context) (_ *impressions.ItemCounts, err error) {
 	if p.counts == nil {
-		p.counts, err = p.log.CountItems(ctx, p.Meta.CutMS)
+		p.counts, err = p.log.CountItems(ctx, p.fromMS)
 	}
 	return p.counts, err
 }
@@ -202,6 +237,28 @@ func (p *Impressions) ReadScores(text string) (*Scores, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return s, nil
+}
+
+// ServedName is the name of the figures of ServedOrder.
+const ServedName = "served"
+
+// ServedOrder scores each impression by its logged position, the first one highest and a missing
+// one lowest. It returns nil if no impression has a position.
+func (p *Impressions) ServedOrder() *Scores {
+	positions := p.log.ListPositions(p.requests)
+	if !slices.ContainsFunc(positions, func(x float32) bool { return !dataset.IsMissingNumber(x) }) {
+		return nil
+	}
+	out := &Scores{Name: ServedName}
+	for _, position := range positions {
+		if dataset.IsMissingNumber(position) {
+			position = math.MaxFloat32
+		}
+		for range p.Meta.Labels {
+			out.Logits = append(out.Logits, -position)
+		}
+	}
+	return out
 }
 
 // Popularity scores each impression by how often its item had the label before that day, among the

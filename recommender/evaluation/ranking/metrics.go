@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-
-	"github.com/ringleader-dev/ringleader/dataset/impressions"
-	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 )
 
 // AUC returns the area under the curve of a label, or 0 if all impressions have the label, or none.
@@ -98,28 +95,4 @@ func measureEntropy(rate float64) float64 {
 		return 0
 	}
 	return -rate*math.Log(rate) - (1-rate)*math.Log1p(-rate)
-}
-
-// CompareLosses compares the log loss of two rankers, summed over the labels.
-func (p *Impressions) CompareLosses(s, old *Scores) *paired.Comparison {
-	labels := len(p.Meta.Labels)
-	now, before := s.orLogits(s.LoggedLogits).Logits, old.orLogits(old.LoggedLogits).Logits
-	var users []paired.User
-	for i, bits := range p.Labels {
-		if i == 0 || p.User[i] != p.User[i-1] {
-			users = append(users, paired.User{})
-		}
-		u := &users[len(users)-1]
-		weight := 0.0
-		for l := range labels {
-			if impressions.IsUnknown(bits, l) {
-				continue
-			}
-			weight = 1
-			u.New += crossEntropy(now[i*labels+l], bits>>l&1)
-			u.Old += crossEntropy(before[i*labels+l], bits>>l&1)
-		}
-		u.Weight += weight
-	}
-	return paired.Compare(paired.LogLoss, slices.DeleteFunc(users, func(u paired.User) bool { return u.Weight == 0 }))
 }

@@ -145,7 +145,7 @@ func TestOrderOfRandomPages(t *testing.T) {
 func TestCompareLosses(t *testing.T) {
 	p, random := randomImpressions(rand.New(rand.NewPCG(5, 6)))
 	bad, constant := &Scores{Logits: random}, &Scores{Logits: make([]float32, len(random))}
-	worse, better, same := p.CompareLosses(bad, constant), p.CompareLosses(constant, bad), p.CompareLosses(bad, bad)
+	worse, better, same := p.CompareLosses(bad, constant, skipsNone), p.CompareLosses(constant, bad, skipsNone), p.CompareLosses(bad, bad, skipsNone)
 	if worse.Verdict != paired.Worse || better.Verdict != paired.Better || same.Verdict != paired.Unclear || math.Abs(worse.Old-2*math.Ln2) > 1e-9 {
 		t.Errorf("worse %+v, better %+v, the same %+v", *worse, *better, *same)
 	}
@@ -295,5 +295,34 @@ func TestLists(t *testing.T) {
 	// Most actions of the visit are unknown for an hour, so the newest known action is another one.
 	if _, late := describe(time.Hour); late.Newest > prefers.Newest/2 {
 		t.Errorf("known after an hour: %+v", late)
+	}
+}
+
+func skipsNone(int) bool { return false }
+
+// TestGateByLabel: the second ranker gains more on clicks than it loses by forgetting who buys.
+func TestGateByLabel(t *testing.T) {
+	compare := func(users int32, isSkipped func(int) bool) *Comparison {
+		p := &Impressions{Meta: dataset.Ranking{Labels: []string{"click", "buy"}}}
+		old, now := &Scores{}, &Scores{}
+		for user := range users {
+			for k := range int32(20) {
+				click, buy := k%2, max(0, 1-k)
+				p.User = append(p.User, user)
+				p.Labels = append(p.Labels, click|buy<<1)
+				old.Logits = append(old.Logits, 0, float32(8*buy-4))
+				now.Logits = append(now.Logits, float32(8*click-4), -3)
+			}
+		}
+		return p.CompareLosses(now, old, isSkipped)
+	}
+	if c := compare(leastUsers, skipsNone); c.New > c.Old || c.Verdict != paired.Worse || c.FindFewUsers() != nil {
+		t.Errorf("with both labels: %v", c)
+	}
+	if found := compare(leastUsers-1, skipsNone).FindFewUsers(); len(found) != 2 || found[1].Name != "few-users:buy" {
+		t.Errorf("with too few users: %v", found)
+	}
+	if c := compare(leastUsers, func(l int) bool { return l == 1 }); c.Verdict != paired.Better || !slices.Equal(c.Skipped, []string{"buy"}) {
+		t.Errorf("without buy: %v", c)
 	}
 }

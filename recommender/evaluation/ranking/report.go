@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/internal/stats"
-	"github.com/ringleader-dev/ringleader/recommender/evaluation/paired"
 )
 
 // Report compares rankers with a base.
@@ -21,7 +20,7 @@ type Report struct {
 	Lists []ListFigure `json:"lists,omitempty"` // see AddLists
 	Notes []string     `json:"notes,omitempty"` // reasons to doubt the figures
 	// Against compares the model with another ranker, see CompareLosses.
-	Against *paired.Comparison `json:"against,omitempty"`
+	Against *Comparison `json:"against,omitempty"`
 }
 
 // LabelReport has the figures of one label.
@@ -38,6 +37,15 @@ type LabelReport struct {
 	RandomHitsAtK float64 `json:"random_hit_at_k"`
 	Rate          float64 `json:"observed_rate"`
 	ConstantLoss  float64 `json:"constant_log_loss"` // of predicting that rate for every impression
+
+	// OverServed compares the model's HIT@3 with that of the logged order, if there is one.
+	OverServed *HitsLift `json:"over_served,omitempty"`
+}
+
+// HitsLift is a relative change of HIT@3, in which .01 is 1 %.
+type HitsLift struct {
+	Lift     float64    `json:"lift"`
+	Interval [2]float64 `json:"lift_95"`
 }
 
 // Figure has the figures of one ranker, averaged over its seeds.
@@ -106,6 +114,7 @@ func (p knownRows) compareLabel(l int, label string, rankers []Ranker) LabelRepo
 	out.ConstantLoss = measureEntropy(out.Rate)
 	var base []float64 // HIT@3 by user
 	var baseAUC []*auc
+	hitsOf := map[string][]float64{}
 	for _, ranker := range rankers {
 		f := Figure{Name: ranker.Name, Seeds: len(ranker.Seeds)}
 		var hits, bySeed []float64
@@ -134,6 +143,11 @@ func (p knownRows) compareLabel(l int, label string, rankers []Ranker) LabelRepo
 			f.AUCGain, f.AUCInterval = p.compareAUC(areas, baseAUC)
 		}
 		out.Rankers = append(out.Rankers, f)
+		hitsOf[ranker.Name] = hits
+	}
+	if model, served := hitsOf[ModelName], hitsOf[ServedName]; len(model) > 0 && len(served) > 0 {
+		out.OverServed = &HitsLift{}
+		out.OverServed.Lift, out.OverServed.Interval = compareHits(model, served)
 	}
 	return out
 }

@@ -10,8 +10,11 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
-// NightlyName is the name of a model's figures with Nightly data.
-const NightlyName = "model_nightly"
+// These are the names of a model's figures with Hourly data, and with Nightly data.
+const (
+	ModelName   = "model"
+	NightlyName = "model_nightly"
+)
 
 // figuresExplained follows the tables.
 const figuresExplained = `page AUC  probability that an impression with the label is above one without it on the same page
@@ -77,6 +80,9 @@ func (r *Report) writeLabels(b *strings.Builder) {
 			fmt.Fprintf(t, "%s\t%.3f\t%s\t%s\t%.3f\t%s\t%s\n", f.Name, f.Hits, spread, lift, f.AUC, gain, loss)
 		}
 		_ = t.Flush() // a strings.Builder returns no errors
+		if over := l.OverServed; over != nil {
+			fmt.Fprintf(b, "HIT@3 of the model over the served order, which users favour: %s\n", formatChange(over.Lift, over.Interval))
+		}
 	}
 }
 

@@ -216,6 +216,9 @@ func (s *server) isGoneNow(user string) bool {
 // checkReported returns the actions of a request in the data set's spelling, so that a repeated one
 // is equal, and stays valid when a later data set has more types or surfaces.
 func (c *catalogue) checkReported(r *ActionsRequest) (actions []recent.Action, unknown []string, _ error) {
+	if err := checkActionCount(r.Actions); err != nil {
+		return nil, nil, err
+	}
 	if r.User == "" || len(r.User) > maxID {
 		return nil, nil, badRequest("user is %.40q: want an id of 1 to %d bytes", r.User, maxID)
 	}

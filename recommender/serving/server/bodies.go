@@ -77,7 +77,7 @@ func returnBuffer(b *bytes.Buffer) {
 
 // bodyOptions accept what the standard library's first decoder accepts, apart from unknown fields.
 var bodyOptions = json.JoinOptions(json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true),
-	jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true), limitActions)
 
 func decodeBody(w http.ResponseWriter, r *http.Request, limit int64, request any) error {
 	buffer := takeBuffer()
@@ -96,7 +96,9 @@ func decodeBody(w http.ResponseWriter, r *http.Request, limit int64, request any
 	case len(body) == 0:
 		return badRequest("body: it is empty: want a JSON object")
 	}
-	if err := json.Unmarshal(body, request, bodyOptions); err != nil {
+	if err := json.Unmarshal(body, request, bodyOptions); errors.Is(err, errManyActions) {
+		return errManyActions
+	} else if err != nil {
 		return badRequest("body: %s", describeJSONError(err))
 	}
 	return nil

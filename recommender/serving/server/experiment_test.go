@@ -21,6 +21,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/dataset/served/join"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
@@ -175,7 +176,7 @@ func TestTrainingReadsWhatWasServed(t *testing.T) {
 		t.Errorf("%+v; want only the items of the clients' answers, and their actions", s.Served.CountRows())
 	}
 
-	o := importer.AddOptions{Served: &importer.ServedLog{Store: store, Dir: logDir}, Windows: []served.Window{{Label: "click", MS: 120_000}}, Until: pagelog.Date(9)}
+	o := importer.AddOptions{Served: &join.Log{Store: store, Dir: logDir}, Windows: []served.Window{{Label: "click", MS: 120_000}}, Until: pagelog.Date(9)}
 	o.Numbers, o.RankCut = []string{"stock"}, pagelog.Date(9)
 	next := openFolder(t, addToFolder(t, dir, o))
 	if got := listServedRows(t, next); !maps.Equal(got, want) {

@@ -29,7 +29,7 @@ func pathOf(service string) string { return "/" + service + "/" }
 // newCallHandler returns the handler of all gRPC calls. The health service says that the server
 // answers requests until it stops.
 func newCallHandler(s *server) http.Handler {
-	g := grpc.NewServer(grpc.MaxRecvMsgSize(maxBody))
+	g := grpc.NewServer(grpc.MaxRecvMsgSize(maxBody), grpc.ForceServerCodecV2(newCallCodec()))
 	servingpb.RegisterRecommendServiceServer(g, &recommendService{server: s})
 	servingpb.RegisterActionServiceServer(g, &actionService{server: s})
 	h := health.NewServer()

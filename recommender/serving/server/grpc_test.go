@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"net"
 	"net/http/httptest"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
 )
 
@@ -161,5 +163,43 @@ func TestCallOverload(t *testing.T) {
 		if _, err := service.Recommend(t.Context(), &servingpb.RecommendRequest{User: "user000001"}); status.Code(err) != want {
 			t.Errorf("%v, want %v", err, want)
 		}
+	}
+}
+
+// TestTooManyActions: both protocols refuse them without decoding them all.
+func TestTooManyActions(t *testing.T) {
+	slowtest.Mark(t)
+	s := newTestServer(t, nil)
+	const sent, mostBytes = 20 * maxActions, 120 << 20
+	expectCheap := func(name string, do func()) {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		do()
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > mostBytes {
+			t.Errorf("%s has allocated %d MiB", name, (after.TotalAlloc-before.TotalAlloc)>>20)
+		}
+	}
+	body := `{"user": "u", "actions": [` + strings.Repeat("{},", sent) + "{}]}"
+	expectCheap("HTTP", func() {
+		if w := send(s, "POST", "/v1/recommend", body, nil); w.Code != 400 || !strings.Contains(w.Body.String(), errManyActions.Error()) {
+			t.Errorf("status %d, %s", w.Code, w.Body)
+		}
+	})
+	c, actions := dialServer(t, s), slices.Repeat([]*servingpb.Action{{}}, sent)
+	for name, call := range map[string]func() error{
+		"Recommend": func() error {
+			_, err := servingpb.NewRecommendServiceClient(c).Recommend(t.Context(), &servingpb.RecommendRequest{User: "u", Actions: actions})
+			return err
+		},
+		"AddActions": func() error {
+			_, err := servingpb.NewActionServiceClient(c).AddActions(t.Context(), &servingpb.AddActionsRequest{User: "u", Actions: actions})
+			return err
+		},
+	} {
+		expectCheap(name, func() {
+			if refusal := status.Convert(call()); refusal.Code() != codes.InvalidArgument || refusal.Message() != errManyActions.Error() {
+				t.Errorf("%s: %v", name, refusal)
+			}
+		})
 	}
 }

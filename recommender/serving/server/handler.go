@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -36,7 +37,7 @@ func (s *server) newHandler() http.Handler {
 
 // recommend answers a client's request, or returns an error with a status for the client.
 func (s *server) recommend(ctx context.Context, r *Request) (*Response, error) {
-	if err := s.checkShown(r); err != nil {
+	if err := cmp.Or(checkActionCount(r.Actions), s.checkShown(r)); err != nil {
 		return nil, err
 	}
 	answer, err := s.answerRequest(ctx, r)

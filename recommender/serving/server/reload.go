@@ -18,6 +18,7 @@ import (
 // has the same kinds of models as the first edition, and the same labels.
 type Edition struct {
 	Data    *dataset.Dataset
+	Stored  *dataset.Dataset
 	AsOfMS  int64
 	Scoring *scoring.Catalogue
 	Model   *Model
@@ -37,7 +38,7 @@ func (s *server) startEdition(ctx context.Context, e *Edition) (*pool, error) {
 		}
 	}
 	if c.logs = s.Served != nil; c.logs {
-		if err := c.readCatalogueValues(ctx); err != nil {
+		if err := c.readCatalogueValues(ctx, cmp.Or(e.Stored, e.Data)); err != nil {
 			return nil, err
 		}
 	}

@@ -9,21 +9,26 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server/internal/recent"
 )
 
 // readCatalogueValues reads the features that the served log takes from the catalogue.
-func (c *catalogue) readCatalogueValues(ctx context.Context) error {
-	if c.meta.Ranking == nil {
+func (c *catalogue) readCatalogueValues(ctx context.Context, stored *dataset.Dataset) error {
+	if stored.Meta().Ranking == nil {
 		return nil
 	}
-	log, err := impressions.Open(ctx, c.data)
+	log, err := impressions.Open(ctx, stored)
 	if err != nil {
 		return err
 	}
-	c.values, err = log.ReadCatalogueValues(ctx)
+	ids := make([]string, c.users.Meta().Items)
+	for item := range ids {
+		ids[item] = c.itemID(int32(item))
+	}
+	c.values, err = log.ReadCatalogueValues(ctx, ids)
 	return errors.Join(err, log.Close())
 }
 

@@ -72,7 +72,9 @@ type Model struct {
 // Options of a server, which the caller has checked. All fields are required, unless the comment
 // says otherwise.
 type Options struct {
-	Data   *dataset.Dataset // with all users and texts
+	Data *dataset.Dataset // with all users and texts
+	// Stored is the data set of which Data is a copy without ranking requests. nil: Data itself.
+	Stored *dataset.Dataset
 	Device device.Device
 	// Host is a CPU that computes a part of each user's embedding, if Device is a GPU. nil: Device
 	// computes everything.
@@ -235,7 +237,7 @@ func newServer(ctx context.Context, o *Options) (_ *server, err error) {
 
 // loadFirstEdition starts the pool of the options, and reads the blocked items and users.
 func (s *server) loadFirstEdition(ctx context.Context) error {
-	p, err := s.startEdition(ctx, &Edition{Data: s.Data, AsOfMS: s.AsOfMS, Scoring: s.Scoring, Model: s.Model, Rankers: s.Rankers})
+	p, err := s.startEdition(ctx, &Edition{Data: s.Data, Stored: s.Stored, AsOfMS: s.AsOfMS, Scoring: s.Scoring, Model: s.Model, Rankers: s.Rankers})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
 //go:build !lean
 
-package importer
+package duck
 
 import (
 	"database/sql"
