@@ -126,9 +126,9 @@ func (k *cluster) findRefusals(c *claim) (first history.Refusal, all, own bool) 
 
 // mayBeRebooting reports whether a job has waited through a change of leader, after which the
 // workers of a pool have not attached yet. Their machines may take minutes longer to boot than the
-// others, so they count until the cluster forgets them.
+// others, so they count until the cluster forgets them. A drained worker stays away after a boot.
 func (k *cluster) mayBeRebooting(c *claim, p *pool) bool {
-	return p.level == release.Unknown && !k.loggedTime(c.SubmittedMs).After(k.v.Since)
+	return p.level == release.Unknown && p.wanted > 0 && !k.loggedTime(c.SubmittedMs).After(k.v.Since)
 }
 
 func describeStart(c *claim, g *logpb.Generation, members []string) history.Start {

@@ -84,6 +84,9 @@ func surveyCluster(now time.Time, v View, policy Policy) *cluster {
 		if !known.Attached {
 			away = min(leading, now.Sub(known.DetachedAt))
 		}
+		if !w.Drained {
+			p.wanted++
+		}
 		if !known.Draining && away < policy.HolderTimeout {
 			p.expected++
 			if present {
