@@ -180,15 +180,25 @@ func undrainHost(ctx context.Context, cl *client.Client, host string, out io.Wri
 
 func isOutOfService(w api.Worker) bool { return w.State == "away" || w.State == "draining" }
 
+// reportUndrainedHost fails if a worker will stay out of the cluster. One that is only away works
+// again when it returns.
 func reportUndrainedHost(out io.Writer, host string, workers []api.Worker) error {
 	attached := 0
+	var drained []string
 	for _, w := range workers {
-		if isOutOfService(w) {
+		switch {
+		case !isOutOfService(w):
+			attached++
+			fmt.Fprintf(out, "%s is attached\n", w.ID)
+		case w.Drained || w.State == "draining":
+			drained = append(drained, w.ID)
+		default:
 			fmt.Fprintf(stderr, "ringleader: warning: %s is %s; start it again, and repeat the command\n", w.ID, w.State)
-			continue
 		}
-		attached++
-		fmt.Fprintf(out, "%s is attached\n", w.ID)
+	}
+	if len(drained) > 0 {
+		return hostError{status.Newf(codes.NotFound, "--host %q: still drained: %.1000s; start each again, and repeat the command",
+			host, strings.Join(drained, ", "))}
 	}
 	if attached == 0 {
 		return hostError{status.Newf(codes.NotFound, "--host %q: no drained worker waits there", host)}

@@ -1,21 +1,30 @@
 package main
 
 import (
+	"strings"
 	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
 )
 
-func TestHostNameOfSeveralMachines(t *testing.T) {
-	first := api.Worker{State: "idle", Address: "10.0.0.1:1"}
-	for second, isOne := range map[api.Worker]bool{
-		{State: "idle", Address: "10.0.0.1:2"}:  true,
-		{State: "idle", Address: "127.0.0.1:2"}: true,
-		{State: "away", Address: "10.0.0.2:1"}:  true,
-		{State: "idle", Address: "10.0.0.2:1"}:  false,
+func TestUndrainedHostFailsWhileAWorkerStaysDrained(t *testing.T) {
+	for _, c := range []struct {
+		other api.Worker
+		want  codes.Code
+	}{
+		{api.Worker{State: "training"}, codes.OK},
+		{api.Worker{State: "away"}, codes.OK}, // it works when it returns
+		{api.Worker{State: "away", Drained: true, Left: true}, codes.NotFound},
+		{api.Worker{State: "draining"}, codes.NotFound},
 	} {
-		if err := checkOneMachine("ubuntu", []api.Worker{first, second}); (err == nil) != isOne {
-			t.Errorf("with %s at %s: %v", second.State, second.Address, err)
+		var out strings.Builder
+		c.other.ID = "other"
+		err := reportUndrainedHost(&out, "host", []api.Worker{{ID: "back", State: "idle"}, c.other})
+		if status.Code(err) != c.want || err != nil && !strings.Contains(err.Error(), "other") || !strings.Contains(out.String(), "back is attached") {
+			t.Errorf("%+v: %v after %q; want %v", c.other, err, &out, c.want)
 		}
 	}
 }
