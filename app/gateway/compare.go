@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"hash/fnv"
 	"net/http"
 	"net/url"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job/jobview"
 	"github.com/ringleader-dev/ringleader/job/sweep"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // maxCompared is the number of jobs that stand side by side, and of the colours of curves.
@@ -42,11 +44,20 @@ type comparedRow struct {
 // table with a row for each job, and the first rows get curves.
 func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *session) error {
 	q := r.URL.Query()
+	// This comes first, so that any change that the page misses makes it load itself again.
+	states, _, err := describeCompared(r.Context(), s, q)
+	if err != nil {
+		return err
+	}
 	ids, more, err := chooseCompared(r.Context(), s, q)
 	if err != nil {
 		return err
 	}
 	v := &comparison{frame: g.newFrame(s, "Compare", "compare")}
+	if followed := keepFilters(q); len(followed) > 0 || len(ids) > 0 {
+		followed["job"], followed["shown"] = q["job"], []string{states}
+		v.Live = "/compare/live?" + followed.Encode()
+	}
 	if v.Jobs, err = getJobs(r.Context(), s, ids); err != nil {
 		return err
 	}
@@ -75,24 +86,45 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 // chooseCompared returns the jobs that a query names, or that its filters select. more reports that
 // older jobs are left out.
 func chooseCompared(ctx context.Context, s *session, q url.Values) (ids []string, more bool, err error) {
-	ids = strings.Fields(strings.ReplaceAll(strings.Join(q["job"], " "), ",", " "))
-	filters := keepFilters(q)
-	if len(ids) > sweep.MaxJobs || len(ids) > 0 && len(filters) > 0 {
-		return nil, false, refuseValue("job", strings.Join(ids, " "), fmt.Sprintf("at most %d jobs, and no filter beside them", sweep.MaxJobs))
-	}
-	if len(filters) == 0 {
-		return ids, false, nil
-	}
-	req, err := readListRequest(filters)
-	if err != nil {
-		return nil, false, err
-	}
-	req.Limit = sweep.MaxJobs
-	list, err := s.ListPage(ctx, req)
+	ids, list, err := listCompared(ctx, s, q)
 	for _, j := range slices.Backward(list.GetJobs()) {
 		ids = append(ids, j.Id)
 	}
 	return ids, list.GetNext() != "", err
+}
+
+// listCompared returns either the ids that a query names, or the list that its filters select.
+func listCompared(ctx context.Context, s *session, q url.Values) ([]string, *rpcpb.ListJobsResponse, error) {
+	ids := strings.Fields(strings.ReplaceAll(strings.Join(q["job"], " "), ",", " "))
+	filters := keepFilters(q)
+	if len(ids) > sweep.MaxJobs || len(ids) > 0 && len(filters) > 0 {
+		return nil, nil, refuseValue("job", strings.Join(ids, " "), fmt.Sprintf("at most %d jobs, and no filter beside them", sweep.MaxJobs))
+	}
+	if len(filters) == 0 {
+		return ids, nil, nil
+	}
+	req, err := readListRequest(filters)
+	if err != nil {
+		return nil, nil, err
+	}
+	req.Limit = sweep.MaxJobs
+	list, err := s.ListPage(ctx, req)
+	return nil, list, err
+}
+
+// describeCompared returns a hash of the compared jobs' states, and whether any of them trains.
+func describeCompared(ctx context.Context, s *session, q url.Values) (states string, isTraining bool, err error) {
+	ids, list, err := listCompared(ctx, s, q)
+	if err != nil {
+		return "", false, err
+	}
+	named, err := getJobs(ctx, s, ids)
+	hash := fnv.New64a()
+	for _, j := range slices.Concat(named, api.DescribeJobs(list.GetJobs())) {
+		fmt.Fprintln(hash, j.ID, j.ShownState())
+		isTraining = isTraining || j.Workers > 0
+	}
+	return fmt.Sprintf("%x", hash.Sum64()), isTraining, err
 }
 
 // getJobs returns jobs with their specs and checkpoints, and without their histories.

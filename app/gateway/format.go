@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ var formats = template.FuncMap{
 	"score":   formatScore,
 	"hours":   formatHours,
 	"bytes":   printable.Bytes,
+	"segment": url.PathEscape,
 	"key":     sweep.ChosenKey,
 	"ago":     func(t time.Time) string { return formatDuration(time.Since(t)) + " ago" },
 	"date":    formatDate,

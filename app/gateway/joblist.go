@@ -104,18 +104,24 @@ type jobRow struct {
 	Notable               bool   // the reason says what the job waits for, or why it failed
 }
 
-func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) error {
-	q := r.URL.Query()
+// readPageRequest is readListRequest for the page, which can also be sorted.
+func readPageRequest(q url.Values) (*rpcpb.ListJobsRequest, error) {
 	req, err := readListRequest(q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	order := q.Get("sort")
-	if err := checkOrder(order); err != nil {
-		return err
-	}
 	if order != "" && !q.Has("limit") {
 		req.Limit = maxJobs // the best job may not be among the newest
+	}
+	return req, checkOrder(order)
+}
+
+func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) error {
+	q := r.URL.Query()
+	req, err := readPageRequest(q)
+	if err != nil {
+		return err
 	}
 	list, err := s.ListPage(r.Context(), req)
 	if err != nil {
@@ -129,10 +135,7 @@ func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) e
 	}
 	ignored := findIgnored("GET /v1/jobs", r.URL.RawQuery)
 	v.Problem = joinProblems(slices.DeleteFunc(ignored, func(p *problem) bool { return p.Field == "sort" }))
-	// Older jobs hardly change, and sorted rows would move under the pointer.
-	if req.After == "" && order == "" {
-		v.Live = "/jobs/live?" + q.Encode()
-	}
+	v.Live = "/jobs/live?" + q.Encode()
 	return writePage(w, http.StatusOK, "jobs", v)
 }
 

@@ -66,9 +66,7 @@ func (g *Gateway) followJob(w http.ResponseWriter, r *http.Request, s *session) 
 	cancel()
 	logs.Wait()
 	if isOutdated {
-		if err = out.writeEvent("reload", "", nil); err == nil {
-			err = out.flush()
-		}
+		err = errOutdated
 	}
 	return endStream(r.Context(), out, err)
 }
@@ -114,7 +112,7 @@ func describeMarks(j *rpcpb.JobInfo) string {
 
 // followJobs sends the changes of the list of jobs.
 func (g *Gateway) followJobs(w http.ResponseWriter, r *http.Request, s *session) error {
-	req, err := readListRequest(r.URL.Query())
+	req, err := readPageRequest(r.URL.Query())
 	if err != nil {
 		return err
 	}
@@ -129,6 +127,19 @@ func (g *Gateway) followJobs(w http.ResponseWriter, r *http.Request, s *session)
 			v.CanSteer = f.CanSteer
 			return v
 		}, "filter", "list")
+	})
+}
+
+// followComparison makes a comparison load itself again when the state of a job has changed. While
+// jobs train, it also does so after reloadPause, for their curves and scores.
+func (g *Gateway) followComparison(w http.ResponseWriter, r *http.Request, s *session) error {
+	began := time.Now()
+	return pollParts(w, r, func() ([]part, error) {
+		states, isTraining, err := describeCompared(r.Context(), s, r.URL.Query())
+		if err == nil && (states != r.URL.Query().Get("shown") || isTraining && time.Since(began) > reloadPause) {
+			err = errOutdated
+		}
+		return nil, err
 	})
 }
 
@@ -165,12 +176,16 @@ func pollParts(w http.ResponseWriter, r *http.Request, look func() ([]part, erro
 }
 
 // endStream tells the page why its stream ends, unless the reader has gone. The browser connects
-// again.
+// again, or loads the page again after errOutdated.
 func endStream(ctx context.Context, out *stream, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return nil
 	}
-	if out.writeEvent("problem", "", describeProblem(err).Detail) == nil {
+	name, detail := "reload", ""
+	if !errors.Is(err, errOutdated) {
+		name, detail = "problem", describeProblem(err).Detail
+	}
+	if out.writeEvent(name, "", detail) == nil {
 		_ = out.flush() // fails only if the client has gone
 	}
 	return nil

@@ -55,6 +55,7 @@ func (g *Gateway) addPages(m *http.ServeMux) {
 		"POST /delete":               g.showDeletion,
 		"GET /usage":                 g.showUsage,
 		"GET /compare":               g.showComparison,
+		"GET /compare/live":          g.followComparison,
 		"/": func(_ http.ResponseWriter, r *http.Request, _ *session) error {
 			return refuse(http.StatusNotFound, "there is no page %s", r.URL.Path)
 		},

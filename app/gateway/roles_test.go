@@ -114,6 +114,7 @@ var roleViews = []struct {
 	{route: "GET /jobs/{id}", path: "/jobs/ENDED", want: "skp skp sk - -"},
 	{route: "GET /jobs/{id}/live", path: "/jobs/WAITING/live", events: 3, want: "- - - - -"},
 	{route: "GET /compare", path: "/compare?job=ENDED&job=OTHER", want: "- - - - -"},
+	{route: "GET /compare/live", path: "/compare/live?job=ENDED", events: 1, want: "- - - - -"},
 	{route: "GET /usage", want: "- - - - -"},
 	{route: "GET /workers", want: "- - - - -"},
 	{route: "GET /workers/live", events: 5, want: "- - - - -"},

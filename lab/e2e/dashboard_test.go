@@ -260,3 +260,31 @@ func TestDashboardRefusals(t *testing.T) {
 	d.signIn(d.token)
 	d.want(`location.pathname === '/workers'`)
 }
+
+// TestDashboardFollowsSweeps keeps a comparison and a sorted list open while their jobs end.
+func TestDashboardFollowsSweeps(t *testing.T) {
+	d := openDashboard(t)
+	d.cluster.startWorker("w", "cpu")
+	for i, page := range []string{"/compare?search=", "/jobs?sort=loss&search="} {
+		key := fmt.Sprint("followed", i)
+		id := d.submitJob(key, 1_000_000)
+		d.visit(d.site + page + key)
+		d.await(`text('td .state') === 'running'`)
+		d.click("#choose-" + id)
+		d.command("job", "cancel", id)
+		d.await(`text('td .state') === 'cancelled'`)
+		d.want(`$('td input').checked`)
+	}
+}
+
+// TestDashboardDrainsAnyWorker drains a worker whose id has characters with a meaning in a URL.
+func TestDashboardDrainsAnyWorker(t *testing.T) {
+	d := openDashboard(t)
+	w := d.cluster.startWorker("rack/7#a?b%", "cpu")
+	d.visit(d.site + "/workers")
+	d.await(`$('#workers button') != null`)
+	d.runScript(`window.confirm = () => true`)
+	d.leave(func() { d.click("#workers button") })
+	d.want(`!$('.problem')`)
+	w.waitExit()
+}
