@@ -85,6 +85,9 @@ func (c *Comparison) Rows() (rows [][]string) {
 	row("state digest", func(s *Summary) string { return cmp.Or(s.StateDigest, "-") })
 	row("steps", func(s *Summary) string { return fmt.Sprint(s.Steps) })
 	row("worker hours", func(s *Summary) string { return formatFigure(s.WorkerHours, s.WorkerHours > 0) })
+	if slices.ContainsFunc(c.Runs, func(s *Summary) bool { return s.Best != nil }) {
+		row("best", func(s *Summary) string { return s.Best.describe() })
+	}
 	for _, name := range c.scores() {
 		score := func(format func(Estimate) string) []string {
 			return c.listCells(func(s *Summary) string {
@@ -146,6 +149,13 @@ func (c *Comparison) scores() []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(names))
+}
+
+func (b *BestEvaluation) describe() string {
+	if b == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s %.4f at %d", b.Metric, b.Value, b.Step)
 }
 
 func (e Estimate) formatInterval() string {

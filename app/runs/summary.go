@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Summary is what a run says about itself.
@@ -34,6 +36,8 @@ type Summary struct {
 	WorkerHours float64 `json:"worker_hours"`
 	// Scores has the newest point of each curve of evaluations.
 	Scores map[string]Estimate `json:"scores"`
+	// Best is the best evaluation by the job's metric, if the run has one.
+	Best *BestEvaluation `json:"best,omitempty"`
 	// What has the job's fields: "what.optimizer.lr". It is empty before the first checkpoint,
 	// unless the run is local.
 	What   map[string]any  `json:"what"`
@@ -47,6 +51,13 @@ type Estimate struct {
 	Value float64         `json:"value"`
 	Low   float64         `json:"low,omitempty"`
 	High  float64         `json:"high,omitempty"`
+}
+
+// BestEvaluation is the value of a job's metric at the step that the name step-best means.
+type BestEvaluation struct {
+	Metric string          `json:"metric"`
+	Step   ringleader.Step `json:"step"`
+	Value  float64         `json:"value"`
 }
 
 // SummarizeRun reads the curves, the job and the newest checkpoint of a run. run is its number in
@@ -66,9 +77,11 @@ func SummarizeRun(ctx context.Context, stores open.Stores, runURL string, run in
 	} else if err != nil {
 		return nil, err
 	}
-	if err := s.readCheckpoint(ctx, store, named.Checkpoints); err != nil {
+	record, err := s.readCheckpoint(ctx, store, named.Checkpoints)
+	if err != nil {
 		return nil, open.WithStoreCode(err)
 	}
+	unranked := s.readBest(ctx, curves.StoredRun{Store: store, Run: cmp.Or(run, named.Number)}, record)
 	if len(s.What) == 0 && open.IsLocal(runURL) { // no checkpoint yet
 		if dir, err := open.LocalPath(runURL); err == nil {
 			if text, err := os.ReadFile(filepath.Join(dir, open.RunJob)); err == nil {
@@ -80,7 +93,7 @@ func SummarizeRun(ctx context.Context, stores open.Stores, runURL string, run in
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("run %s: has no curves and no checkpoint", runURL))
 	}
 	s.readScores()
-	return s, damage
+	return s, cmp.Or(damage, unranked)
 }
 
 // SummarizeCurves is SummarizeRun for a job of whose store only the curves can be read.
@@ -95,8 +108,9 @@ func SummarizeCurves(ctx context.Context, store checkpoints.Store, j api.Job) (*
 	} else if len(s.Curves) == 0 {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("job %s: has no curves and no checkpoint", j.ID))
 	}
+	unranked := s.readBest(ctx, curves.StoredRun{Store: store, Run: j.Run}, checkpoints.Record{})
 	s.readScores()
-	return s, err
+	return s, cmp.Or(err, unranked)
 }
 
 // ShowAs takes the settings from a job's spec as the coordinators have shown it to the caller, so
@@ -110,23 +124,39 @@ func (s *Summary) ShowAs(spec []byte) {
 	s.readWhat(spec)
 }
 
-// readCheckpoint reads the manifest and the job of the first intact checkpoint, if there is one.
-func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, found []checkpoints.Found) error {
+// readCheckpoint reads the manifest and the job of the first intact checkpoint, if there is one,
+// and returns its record of the best validation.
+func (s *Summary) readCheckpoint(
+	ctx context.Context, store checkpoints.Store, found []checkpoints.Found,
+) (record checkpoints.Record, _ error) {
 	for _, f := range found {
 		m, _, err := checkpoints.ReadManifest(ctx, store, f.Dir)
 		if checkpoints.IsDamage(err) {
 			continue // unfinished or damaged
 		} else if err != nil {
-			return err
+			return record, err
 		}
 		s.Steps, s.JobDigest, s.StateDigest = m.Step, m.Job.String(), m.State.String()
 		text, err := checkpoints.ReadJob(ctx, store, f.Dir, m)
-		if err == nil {
-			s.readWhat(text)
+		if err != nil {
+			return record, err
 		}
-		return err
+		s.readWhat(text)
+		return checkpoints.ReadRecord(ctx, store, f.Dir, m)
 	}
-	return nil
+	return record, nil
+}
+
+// readBest ranks the evaluations. The record is that of the checkpoint at s.Steps.
+func (s *Summary) readBest(ctx context.Context, run curves.StoredRun, record checkpoints.Record) error {
+	ranking, err := curves.ReadRunRanking(ctx, job.Best{}, record, s.Steps, run)
+	if steps := ranking.ListSteps(); len(steps) > 0 && ranking.Metric.Name != "" {
+		value := ranking.Metric.Orient(ranking.Scores[steps[0]])
+		if !math.IsNaN(value) && !math.IsInf(value, 0) {
+			s.Best = &BestEvaluation{Metric: ranking.Metric.Name, Step: steps[0], Value: value}
+		}
+	}
+	return open.WithStoreCode(err)
 }
 
 // readWhat reads the fields that determine the bits, also of jobs that this version cannot run.

@@ -120,6 +120,9 @@ func TestEarlyStop(t *testing.T) {
 		t.Errorf("generations %+v, reason %q", j.Generations, j.Reason)
 	}
 	for _, run := range []string{"gang", j.Store()} { // the curves may have a gap
+		if shown := mustRun(t, append([]string{"runs", "compare", run}, ada.flags...)...); !strings.Contains(shown, "distance 1.0000 at 8") {
+			t.Errorf("the comparison of %s lacks the best validation:\n%s", run, shown)
+		}
 		if shown := mustRun(t, append([]string{"checkpoint", "digest", run + "/step-best"}, ada.flags...)...); !strings.Contains(shown, j.Best.StateDigest) {
 			t.Errorf("the best checkpoint of %s has the digest %s; want %s", run, shown, j.Best.StateDigest)
 		}
