@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -108,7 +107,8 @@ func (r *Redis) Address() string { return r.client.Options().Addr }
 
 // Needs tells a user what Probe demands.
 const Needs = "want a primary that has this database and all keys, and a user with its password who may run EVAL, EVALSHA, DEL, PEXPIRE, " +
-	"ZADD, ZCARD, ZRANGE, ZRANGEBYSCORE, ZREM, ZREMRANGEBYSCORE and ZSCORE on the keys " + keyPrefix + "*"
+	"ZADD, ZCARD, ZRANGE, ZRANGEBYSCORE, ZREM, ZREMRANGEBYSCORE and ZSCORE on the keys " + keyPrefix + "*, " +
+	"and SELECT for a database other than 0"
 
 // probeUsers is the number of keys that Probe tries. If a cluster has its slots on several nodes,
 // one of them is almost certainly elsewhere.
@@ -132,8 +132,13 @@ func (r *Redis) Probe(ctx context.Context) (isPermanent bool, err error) {
 		err = cmp.Or(err, r.Forget(ctx, users[:1]))
 	}
 	_, isReply := errors.AsType[redis.Error](err)
-	isUntrusted := errors.As(err, new(*tls.CertificateVerificationError))
-	return isUntrusted || isReply && !isPassing.MatchString(err.Error()), err
+	if err == nil || isReply {
+		return isReply && !isPassing.MatchString(err.Error()), err
+	}
+	if cause := r.findTLSFault(context.WithoutCancel(ctx)); cause != nil {
+		return true, cause
+	}
+	return false, err
 }
 
 // isPassing matches the replies of a Redis that is starting, full, busy or failing over.

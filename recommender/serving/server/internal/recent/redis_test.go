@@ -62,6 +62,7 @@ func TestProbeTriesEveryRight(t *testing.T) {
 			checkRules(t, limited)
 		}
 	}
+	expectProbe(t, openURL(t, "redis://shop:secret@"+valkey.Address+"/1"), true, "select")
 	expectProbe(t, openURL(t, valkey.URL()+"/1"), true, "DB index")
 	expectProbe(t, openURL(t, "redis://:wrong@"+valkey.Address), true, "WRONGPASS")
 	noError(t, admin.client.ConfigSet(t.Context(), "maxmemory", "1").Err())
@@ -93,7 +94,8 @@ func TestClusterMode(t *testing.T) {
 	}
 }
 
-func TestClosedTLSConnections(t *testing.T) {
+// startWithTLS starts a server that has TLS on a second port, and returns that port's URL.
+func startWithTLS(t *testing.T, authClients string) (_ *valkeytest.Server, url string, _ *x509.Certificate) {
 	web := httptest.NewTLSServer(nil) // only for its certificate
 	web.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(web.TLS.Certificates[0].PrivateKey)
@@ -101,13 +103,32 @@ func TestClosedTLSConnections(t *testing.T) {
 	path, port := filepath.Join(t.TempDir(), "both.pem"), findFreePort(t)
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
 	noError(t, os.WriteFile(path, both, 0o600))
-	valkey := valkeytest.Start(t, os.Getenv(valkeytest.Variable), "--tls-port", port, "--tls-cert-file", path, "--tls-key-file", path, "--tls-auth-clients", "no")
+	valkey := valkeytest.Start(t, os.Getenv(valkeytest.Variable), "--tls-port", port, "--tls-cert-file", path, "--tls-key-file", path,
+		"--tls-ca-cert-file", path, "--tls-auth-clients", authClients)
 	host, _, _ := net.SplitHostPort(valkey.Address)
-	url := "rediss://:" + valkey.Password + "@" + net.JoinHostPort(host, port)
+	return valkey, "rediss://:" + valkey.Password + "@" + net.JoinHostPort(host, port), web.Certificate()
+}
+
+func TestProbeFindsWrongTLS(t *testing.T) {
+	slowtest.Mark(t)
+	for authClients, want := range map[string]string{"yes": "certificate required", "optional": ""} {
+		valkey, url, certificate := startWithTLS(t, authClients)
+		r := openURL(t, url)
+		trustServer(r.client.Options().TLSConfig, certificate)
+		expectProbe(t, r, want != "", want)
+		expectProbe(t, openURL(t, strings.Replace(url, "rediss:", "redis:", 1)), true, "begin with rediss://")
+		expectProbe(t, openURL(t, strings.Replace(valkey.URL(), "redis:", "rediss:", 1)), true, "begin with redis://")
+		valkey.Kill()
+		expectProbe(t, r, false, "refused")
+	}
+}
+
+func TestClosedTLSConnections(t *testing.T) {
+	valkey, url, certificate := startWithTLS(t, "no")
 	expectProbe(t, openURL(t, url), true, "certificate")
 
 	r := openURL(t, url)
-	trustServer(r.client.Options().TLSConfig, web.Certificate())
+	trustServer(r.client.Options().TLSConfig, certificate)
 	noError(t, r.Add(t.Context(), hashUser(1), []Action{{Item: "a"}}, start))
 	var connections []*redis.Conn
 	for range 8 {
