@@ -73,15 +73,12 @@ func (g *partsOfGeneration) newestComplete(gen *logpb.Generation) (step int64, f
 // chooseWriter returns the member that completes a checkpoint for which all have reported: the
 // first one that could write. If none could, they take turns, and isAble is false.
 func (g *partsOfGeneration) chooseWriter(gen *logpb.Generation, step int64) (worker string, isAble bool) {
-	var unable []string
-	for rank, m := range gen.Members {
-		if p := g.steps[step][m.WorkerId]; p.Failed != nil {
-			unable = append(unable, m.WorkerId)
-		} else if rank == 0 || p.StandsIn {
+	for _, m := range gen.Members {
+		if g.steps[step][m.WorkerId].Failed == nil {
 			return m.WorkerId, true
 		}
 	}
-	return unable[g.failures%len(unable)], false
+	return gen.Members[g.failures%len(gen.Members)].WorkerId, false
 }
 
 // checkWriters lets a checkpoint fail if all members have reported, and none can complete it.
@@ -128,11 +125,9 @@ func (l *leadership) sendWriteManifest(j *logpb.Job, g *logpb.Generation) {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Sha256, b.Sha256))
 	})
 	files = slices.CompactFunc(files, func(a, b *rpcpb.FileInfo) bool { return a.Name == b.Name && a.Sha256 == b.Sha256 })
-	m := &rpcpb.WriteManifest{JobId: j.Id, Generation: g.Number, Step: step, Files: files}
+	m := &rpcpb.WriteManifest{JobId: j.Id, Generation: g.Number, Step: step, Files: files, TakesTurns: true}
 	first := parts.steps[step][g.Members[0].WorkerId]
 	m.EvaluationPassed = first.Final && first.Evaluated.GetError() == ""
-	if m.TakesTurns = parts.steps[step][writer].StandsIn; m.TakesTurns {
-		m.Scored, m.Metric = listScored(j)
-	}
+	m.Scored, m.Metric = listScored(j)
 	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_WriteManifest{WriteManifest: m}})
 }

@@ -144,7 +144,7 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 	a := &rpcpb.Assign{
 		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: describeForWorkers(j),
 		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
-		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
+		RingClear: g.RingClear, Clearance: l.newClearance(j), Discards: g.Discards,
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,
 		InheritUrl: state.FindInheritURL(j), Unevaluated: findUnevaluated(j), Unscored: listUnscored(j), SeekAfter: l.findSeekAfter(j),
 		Origin: findOrigin(j), RingGrpc: g.RingGrpc, CreatedMs: g.CreatedMs, Owner: j.Owner, HostProbe: j.Demand.GetHostProbe(),

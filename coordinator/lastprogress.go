@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"github.com/ringleader-dev/ringleader/coordinator/release"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -23,11 +22,9 @@ func (l *leadership) closeGangs(presence []*logpb.PresenceChanged, commands ...*
 	for _, cmd := range commands {
 		markJob(findEndingJob(cmd))
 	}
-	if l.c.hasAgreedOn(release.Presence) {
-		for _, p := range presence {
-			markJob(p.JobId)
-			first = append(first, &logpb.Command{Command: &logpb.Command_PresenceChanged{PresenceChanged: p}})
-		}
+	for _, p := range presence {
+		markJob(p.JobId)
+		first = append(first, &logpb.Command{Command: &logpb.Command_PresenceChanged{PresenceChanged: p}})
 	}
 	_, err := l.c.node.ProposeAll(first...) // a refusal means that the gang has just ended
 	return err
@@ -61,9 +58,7 @@ func (l *leadership) takeLastProgress(id string) *logpb.ProgressMarked {
 	}
 	t.taken = t.progress
 	entry := l.newMark(t.progress)
-	if l.c.hasAgreedOn(release.Sketches) {
-		entry.Sketch = newSketch(l.readCurve(j, t.progress))
-	}
+	entry.Sketch = newSketch(l.readCurve(j, t.progress))
 	return entry
 }
 

@@ -22,7 +22,7 @@ import (
 // there is nothing to check.
 func (a *agent) clearJob(ctx context.Context, id string, spec job.Spec, c *rpcpb.Clearance, opened bool) error {
 	if a.cfg.Unconfined != nil && c.GetLimited() && spec.What.HasProgram() {
-		return a.cfg.Unconfined // a leader of version 0.13 ignores this limit
+		return a.cfg.Unconfined // the worker does not rely on the leader for this limit
 	}
 	var err error
 	if c != nil {

@@ -122,10 +122,6 @@ func (t *Trailer) SetMark(r ringleader.Rank) { *t.paceLane(r) |= paceMark }
 // of the pace, so it is for trailers outside of steps.
 func (t *Trailer) SetDistance(r ringleader.Rank, distance int64) { *t.paceLane(r) = distance }
 
-// OfferOnePass records that the member knows allreduce.Group.AllowOnePass. It uses the lane of the
-// tokens, so it is for the same trailers as SetDistance.
-func (t *Trailer) OfferOnePass() { t.lanes[laneTokens] = 1 }
-
 // revisionBits is the width of the counter of each revision. A gang has at most MaxShards members.
 const revisionBits = 64 - FractionBits
 

@@ -15,7 +15,7 @@ import (
 type counter struct {
 	n         atomic.Uint64
 	peerWaits atomic.Uint32 // how the peer sleeps until the counter changes; 0: it does not
-	hasFutex  atomic.Uint32 // 1 if the writing end knows waitsOnFutex; version 0.13 reads it
+	hasFutex  atomic.Uint32 // always 1, because version 0.14 reads it
 	_         [64 - 16]byte
 }
 
@@ -61,7 +61,7 @@ func (l *link) awaitCounter(ctx context.Context, c *counter, ready func() bool) 
 		}
 		runtime.Gosched()
 	}
-	if c.hasFutex.Load() != 0 && c.awaitFutex(ready) {
+	if c.awaitFutex(ready) {
 		return nil
 	}
 	for {

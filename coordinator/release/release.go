@@ -28,14 +28,6 @@ const (
 	Own = V015
 )
 
-// Features, with the first release that has them.
-const (
-	// Presence: the coordinator applies PresenceChanged.
-	Presence = V014
-	// Sketches: the coordinator keeps the sketch of a ProgressMarked.
-	Sketches = V014
-)
-
 // logVersions has the newest version of the log that each release reads. A coordinator ignores the
 // entries of later versions, so its state would differ from the leader's for ever.
 var logVersions = map[Level]int32{V014: 13, V015: 14}

@@ -32,7 +32,7 @@ type Worker struct {
 	Host           string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
 	Device         string                 `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
 	NumericsClass  string                 `protobuf:"bytes,6,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"`
-	SplitsSegments bool                   `protobuf:"varint,8,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // see Generation.split_segments
+	SplitsSegments bool                   `protobuf:"varint,8,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // no longer set or read
 	Label          map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	// A person has told this process to leave. No rule of the log reads it.
 	Drained       bool `protobuf:"varint,210,opt,name=drained,proto3" json:"drained,omitempty"`
@@ -150,7 +150,7 @@ type Generation struct {
 	StoreOnly     bool                   `protobuf:"varint,12,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"`             // the gang only stores its state and leaves; it may be smaller than min
 	RingClear     bool                   `protobuf:"varint,13,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
 	ResizedMs     int64                  `protobuf:"varint,14,opt,name=resized_ms,json=resizedMs,proto3" json:"resized_ms,omitempty"`             // when it last gave workers to another job, or took some back; 0: never
-	SplitSegments bool                   `protobuf:"varint,15,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments: all members know it
+	SplitSegments bool                   `protobuf:"varint,15,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // no longer set or read
 	Causes        []*Detail              `protobuf:"bytes,16,rep,name=causes,proto3" json:"causes,omitempty"`                                     // what the reason says; earlier versions set none
 	Doubted       []int32                `protobuf:"varint,17,rep,packed,name=doubted,proto3" json:"doubted,omitempty"`                           // ascending ranks whose state of this generation is given to no one
 	// Ranks that bring a state which does not count, and drop it. Invariant: they are no holders.

@@ -99,7 +99,7 @@ type PartsWritten struct {
 	// The member could not write its files, and has stopped trying. They are left to the member that
 	// writes the manifest.
 	Failed        *CheckpointFailed `protobuf:"bytes,9,opt,name=failed,proto3" json:"failed,omitempty"`
-	StandsIn      bool              `protobuf:"varint,10,opt,name=stands_in,json=standsIn,proto3" json:"stands_in,omitempty"` // the member can write the manifest, whatever its rank
+	StandsIn      bool              `protobuf:"varint,10,opt,name=stands_in,json=standsIn,proto3" json:"stands_in,omitempty"` // always true, because a leader of version 0.14 reads it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

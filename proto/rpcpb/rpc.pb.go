@@ -1314,7 +1314,6 @@ type Register struct {
 	Device         string                 `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
 	NumericsClass  string                 `protobuf:"bytes,6,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"`
 	Holding        *Holding               `protobuf:"bytes,8,opt,name=holding,proto3" json:"holding,omitempty"`                                                                        // absent: the worker is idle
-	SplitsSegments bool                   `protobuf:"varint,10,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // always true, because a leader of version 0.13 reads it
 	Label          map[string]string      `protobuf:"bytes,11,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	Version        string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`                                                                       // of the program
 	NoPrograms     bool                   `protobuf:"varint,13,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the worker refuses jobs with a what.program
@@ -1407,13 +1406,6 @@ func (x *Register) GetHolding() *Holding {
 		return x.Holding
 	}
 	return nil
-}
-
-func (x *Register) GetSplitsSegments() bool {
-	if x != nil {
-		return x.SplitsSegments
-	}
-	return false
 }
 
 func (x *Register) GetLabel() map[string]string {
@@ -2732,12 +2724,11 @@ type Assign struct {
 	ResumeStep int64                  `protobuf:"varint,7,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
 	// Sources of the state at resume_step: the members with these ranks; if there are none, the
 	// checkpoint at resume_url; if that is empty, the job's seed (resume_step is 0).
-	Holders       []int32    `protobuf:"varint,8,rep,packed,name=holders,proto3" json:"holders,omitempty"`
-	ResumeUrl     string     `protobuf:"bytes,9,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"`
-	StoreOnly     bool       `protobuf:"varint,10,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"`             // store the state and leave, without a step
-	RingClear     bool       `protobuf:"varint,11,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
-	SplitSegments bool       `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
-	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
+	Holders   []int32    `protobuf:"varint,8,rep,packed,name=holders,proto3" json:"holders,omitempty"`
+	ResumeUrl string     `protobuf:"bytes,9,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"`
+	StoreOnly bool       `protobuf:"varint,10,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"` // store the state and leave, without a step
+	RingClear bool       `protobuf:"varint,11,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"` // gradients between machines travel without encryption
+	Clearance *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
 	// resume_url is the job's source, and the user has asked for a fork.
 	Fork        bool              `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
 	Restored    bool              `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
@@ -2864,13 +2855,6 @@ func (x *Assign) GetStoreOnly() bool {
 func (x *Assign) GetRingClear() bool {
 	if x != nil {
 		return x.RingClear
-	}
-	return false
-}
-
-func (x *Assign) GetSplitSegments() bool {
-	if x != nil {
-		return x.SplitSegments
 	}
 	return false
 }
@@ -3117,7 +3101,7 @@ type WriteManifest struct {
 	Step       int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Files      []*FileInfo            `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"` // sorted by name
 	// The member writes the files that are not listed. If it cannot, it says so in a PartsWritten, and
-	// the leader asks another one.
+	// the leader asks another one. Always true, because a worker of version 0.14 reads it.
 	TakesTurns bool              `protobuf:"varint,5,opt,name=takes_turns,json=takesTurns,proto3" json:"takes_turns,omitempty"`
 	Scored     []*CheckpointInfo `protobuf:"bytes,6,rep,name=scored,proto3" json:"scored,omitempty"` // the job's checkpoints that have a score, for its curves
 	Metric     *Metric           `protobuf:"bytes,7,opt,name=metric,proto3" json:"metric,omitempty"` // of the scores
@@ -3852,7 +3836,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0estore_searched\x18\xaa\x01 \x01(\v2 .ringleader.rpc.v1.StoreSearchedH\x00R\rstoreSearched\x12@\n" +
 	"\tforgotten\x18\xab\x01 \x01(\v2\x1f.ringleader.rpc.v1.ForgottenJobH\x00R\tforgotten\x12,\n" +
 	"\x04gang\x18\x82\x01 \x01(\v2\x17.ringleader.rpc.v1.GangR\x04gangB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x84\a\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xf2\x06\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3860,9 +3844,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x16\n" +
 	"\x06device\x18\x05 \x01(\tR\x06device\x12%\n" +
 	"\x0enumerics_class\x18\x06 \x01(\tR\rnumericsClass\x124\n" +
-	"\aholding\x18\b \x01(\v2\x1a.ringleader.rpc.v1.HoldingR\aholding\x12'\n" +
-	"\x0fsplits_segments\x18\n" +
-	" \x01(\bR\x0esplitsSegments\x12<\n" +
+	"\aholding\x18\b \x01(\v2\x1a.ringleader.rpc.v1.HoldingR\aholding\x12<\n" +
 	"\x05label\x18\v \x03(\v2&.ringleader.rpc.v1.Register.LabelEntryR\x05label\x12\x18\n" +
 	"\aversion\x18\f \x01(\tR\aversion\x12\x1f\n" +
 	"\vno_programs\x18\r \x01(\bR\n" +
@@ -3879,7 +3861,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bJ\x04\b\t\x10\n" +
-	"J\x04\b\x1e\x10\x1fJ\x04\bQ\x10RJ\x04\b^\x10_J\x06\b\x82\x01\x10\x83\x01J\x06\b\x96\x01\x10\x97\x01R\x06labelsR\bdrainingR\x05forksR\x06probesR\aknows09R\x0fknows_ring_grpcR\bknows011\"\x9e\x03\n" +
+	"J\x04\b\n" +
+	"\x10\vJ\x04\b\x1e\x10\x1fJ\x04\bQ\x10RJ\x04\b^\x10_J\x06\b\x82\x01\x10\x83\x01J\x06\b\x96\x01\x10\x97\x01R\x06labelsR\bdrainingR\x05forksR\x06probesR\aknows09R\x0fknows_ring_grpcR\bknows011R\x0fsplits_segments\"\x9e\x03\n" +
 	"\aHolding\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4006,7 +3989,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
 	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
 	"\tdismisses\x18d \x01(\bR\tdismisses\x125\n" +
-	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\xfb\a\n" +
+	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\xea\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -4025,8 +4008,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"store_only\x18\n" +
 	" \x01(\bR\tstoreOnly\x12\x1d\n" +
 	"\n" +
-	"ring_clear\x18\v \x01(\bR\tringClear\x12%\n" +
-	"\x0esplit_segments\x18\f \x01(\bR\rsplitSegments\x12:\n" +
+	"ring_clear\x18\v \x01(\bR\tringClear\x12:\n" +
 	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\x12\x12\n" +
 	"\x04fork\x18\x15 \x01(\bR\x04fork\x12\x1a\n" +
 	"\brestored\x18\x16 \x01(\bR\brestored\x12\x1a\n" +
@@ -4048,7 +4030,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12\x1e\n" +
 	"\n" +
 	"may_object\x18\xc8\x01 \x01(\bR\tmayObjectB\r\n" +
-	"\v_seek_after\"W\n" +
+	"\v_seek_afterJ\x04\b\f\x10\rR\x0esplit_segments\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +

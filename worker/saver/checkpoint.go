@@ -56,11 +56,10 @@ type record struct {
 	digest      ringleader.Digest
 	isCommitted bool
 
-	files   []checkpoints.FileInfo // written by this member
-	failed  error                  // why this member leaves its files to another one
-	request *rpcpb.WriteManifest   // nil: none has come
-	sum     string                 // of the manifest that this member has written
-	nan     string                 // see rpcpb.ManifestWritten
+	files  []checkpoints.FileInfo // written by this member
+	failed error                  // why this member leaves its files to another one
+	sum    string                 // of the manifest that this member has written
+	nan    string                 // see rpcpb.ManifestWritten
 }
 
 // storeCheckpoint writes this member's files of a checkpoint, and returns nil when the leader has
@@ -74,15 +73,9 @@ func (s *Saver) storeCheckpoint(cp *checkpoint) error {
 	if cp.isAdopted {
 		return s.storeAlone(cp)
 	}
-	if before := s.before; before.step == cp.step && before.digest == cp.digest {
-		// An earlier leader asks a generation only once for the manifest of a step.
-		if before.request != nil && !before.request.TakesTurns && (cp.kind == Final || !before.isCommitted) {
-			s.HandleWriteManifest(before.request)
-		}
-		if before.isCommitted {
-			cp.record = before
-			s.setFailure(cp, before.failed)
-		}
+	if before := s.before; before.step == cp.step && before.digest == cp.digest && before.isCommitted {
+		cp.record = before
+		s.setFailure(cp, before.failed)
 	}
 	if !cp.record.isCommitted {
 		if err := s.writeFiles(cp); err != nil {
@@ -100,7 +93,6 @@ func (s *Saver) storeCheckpoint(cp *checkpoint) error {
 				return s.storeAlone(cp)
 			}
 		case m := <-cp.manifest:
-			cp.record.request = m
 			if err := s.writeManifest(cp, m); err != nil {
 				return err
 			}

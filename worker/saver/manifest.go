@@ -22,7 +22,7 @@ func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
 		if err != nil {
 			return err
 		}
-		mayYield := m.TakesTurns && s.cfg.Size > 1
+		mayYield := s.cfg.Size > 1
 		if err = s.completeFiles(cp, parts, filesFromProto(m.Files), mayYield); err != nil {
 			if !mayYield || cp.ctx.Err() != nil {
 				return err
