@@ -14,8 +14,11 @@ import (
 // Tools keep their logins in the dot entries of the user's home: .netrc, .docker, .git-credentials
 // and ever new ones. So all of these are hidden, except for those that Python needs.
 
-// sharedEntries are the dot entries with the user's packages and caches.
-var sharedEntries = []string{".local", ".cache"}
+// sharedEntries have the user's packages, interpreters and caches.
+var sharedEntries = []string{".cache", ".local/bin", ".local/include", ".local/lib", ".local/lib64", ".local/share/uv/python"}
+
+// mixedEntries have both those and logins, so each of their own entries is judged like a dot entry.
+var mixedEntries = []string{".local", ".local/share", ".local/share/uv"}
 
 // listDotEntries returns the dot entries of the user's homes that a command must not reach, and the
 // targets of those that are links. executable is that of the command, or empty.
@@ -26,15 +29,25 @@ func listDotEntries(environment []string, executable string) (paths []string) {
 		if err != nil || resolve(home) == "/" || info.Mode()&fs.ModeSticky != 0 {
 			continue // a container's user may have / or /tmp, which must take new files
 		}
-		home = resolve(home)
-		entries, _ := os.ReadDir(home) // entries that cannot be listed stay hidden
-		for _, entry := range entries {
-			path := filepath.Join(home, entry.Name())
-			target := resolve(path)
-			isNeeded := slices.ContainsFunc(needed, func(p string) bool { return isWithin(p, target) })
-			if !strings.HasPrefix(entry.Name(), ".") || slices.Contains(sharedEntries, entry.Name()) || isNeeded {
-				continue
-			}
+		paths = append(paths, listUnneeded(home, ".", needed)...)
+	}
+	return paths
+}
+
+// listUnneeded is listDotEntries for the home itself, or for one of mixedEntries.
+func listUnneeded(home, inner string, needed []string) (paths []string) {
+	folder := resolve(filepath.Join(home, inner))
+	entries, _ := os.ReadDir(folder) // entries that cannot be listed stay hidden
+	for _, entry := range entries {
+		name := filepath.Join(inner, entry.Name())
+		path := filepath.Join(folder, entry.Name())
+		target := resolve(path)
+		switch {
+		case !strings.HasPrefix(name, "."), slices.Contains(sharedEntries, name):
+		case slices.Contains(mixedEntries, name):
+			paths = append(paths, listUnneeded(home, name, needed)...)
+		case slices.ContainsFunc(needed, func(p string) bool { return isWithin(p, target) }):
+		default:
 			// A link to a folder may lead to what all programs use, such as a disk with data.
 			if info, err := os.Stat(target); err == nil && (target == path || info.Mode().IsRegular()) {
 				paths = append(paths, path, target)

@@ -19,6 +19,21 @@ func TestDotEntriesAreHidden(t *testing.T) {
 		"echo >~/.cache/huggingface/hub/new && test -e home/.cache/huggingface/hub/new")
 }
 
+func TestOnlyPackagesOfLocalAreShown(t *testing.T) {
+	dir := makeTree(t, "home/.local -> ../disk/local", "disk/local/lib/package", "disk/local/bin/tool", "disk/local/state/history",
+		"disk/local/share/uv/credentials/credentials.toml", "disk/local/share/uv/python/3.15/lib", "disk/local/share/keyrings/login",
+		"disk/local/share/virtualenvs/study/bin/python3", "disk/local/share/voices/model", "data/uv/credentials/credentials.toml")
+	s := New(Config{
+		Environment: []string{"HOME=" + dir + "/home", "PATH=" + dir + "/home/.local/share/virtualenvs/study/bin", "XDG_DATA_HOME=" + dir + "/data"},
+		Allow:       []string{dir + "/home/.local/share/voices"},
+	})
+	sh := startShell(t, s, dir, Access{})
+	sh.cannot("cat home/.local/share/uv/credentials/credentials.toml", "cat disk/local/share/keyrings/login", "cat home/.local/state/history",
+		"cat data/uv/credentials/credentials.toml")
+	sh.can("cat ~/.local/lib/package ~/.local/bin/tool ~/.local/share/uv/python/3.15/lib ~/.local/share/voices/model",
+		"cat home/.local/share/virtualenvs/study/bin/python3", "mkdir ~/.local/share/new ~/.local/state && test ! -e home/.local/share/new")
+}
+
 func TestHuggingFaceFolderIsMirrored(t *testing.T) {
 	dir := makeTree(t, "hf/token", "hf/hub/model", "own/x")
 	environment := []string{"HOME=" + dir + "/home", "HF_HOME=" + dir + "/hf"}

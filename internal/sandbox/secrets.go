@@ -54,6 +54,7 @@ func FindCredentials(environment []string) []string {
 		addFolder(home, ".aws", "config", "credentials")
 		addFolder(home, ".kube", "config")
 		addFolder(home, ".ssh")
+		addFolder(home, ".local/share/uv/credentials", "credentials.toml")
 		addHuggingFace(home, ".cache/huggingface")
 	}
 	addHuggingFace(lookUp(environment, "XDG_CACHE_HOME"), "huggingface")
@@ -62,6 +63,9 @@ func FindCredentials(environment []string) []string {
 		places = append(places, token, filepath.Join(filepath.Dir(token), "stored_tokens"))
 	}
 	addFolder(lookUp(environment, "XDG_CONFIG_HOME"), "ringleader", "token")
+	addFolder(lookUp(environment, "XDG_DATA_HOME"), "uv/credentials", "credentials.toml")
+	addFolder(lookUp(environment, "XDG_DATA_HOME"), "python_keyring")
+	addFolder(lookUp(environment, "XDG_DATA_HOME"), "keyrings")
 	for _, entry := range environment {
 		// Such as AWS_CONFIG_FILE, CREDENTIALS_DIRECTORY and GOOGLE_APPLICATION_CREDENTIALS.
 		name, value, _ := strings.Cut(entry, "=")
