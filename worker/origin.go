@@ -81,6 +81,8 @@ func (g *generation) writeOrigin(ctx context.Context, store checkpoints.Store, d
 	}
 	origin := *w.origin
 	origin.Files = w.files
+	step, _ := checkpoints.StepOfDir(dir)
+	origin.LastAgreement = min(g.replica.agreement.ofState.Load(), int64(step))
 	if end := w.end.Load(); final && end != nil {
 		origin.End = new(*end)
 		origin.End.Failed = g.mayFailEvaluation(dir)

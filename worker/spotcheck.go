@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -24,7 +25,8 @@ import (
 //
 // A difference that stays fails the job. A majority would not say which file is the right one, and
 // the steps since the last agreement may be wrong already. Their checkpoints get a mark, so that no
-// job continues them unawares.
+// job continues them unawares. That agreement belongs to the state: a checkpoint records it, and a
+// joiner learns it from the others, since a worker that has spoilt steps may return as a new one.
 
 const (
 	spotCheckEvery = 100 // steps
@@ -34,8 +36,10 @@ const (
 
 // agreement is what a replica knows about the spot checks of its job.
 type agreement struct {
-	step   ringleader.Step // the last one about which it has agreed with other members; 0: none
-	checks int64           // that the gang has passed since it has loaded the state
+	ofState   atomic.Int64    // the last step about which the state's workers have agreed; 0: none
+	step      ringleader.Step // the last one about which this replica has agreed with others; 0: none
+	witnesses int64           // the size of the gang in that step
+	checks    int64           // that the gang has passed since it has loaded the state
 	// how.verify has found a difference so often in that step, without a majority
 	differences int
 	differsAt   ringleader.Step
@@ -43,9 +47,10 @@ type agreement struct {
 
 // spotChecks is the plan of a generation, which is the same on all members.
 type spotChecks struct {
-	isOn     bool
-	isDue    bool              // a member has not been compared with the others yet
-	agreedAt []ringleader.Step // agreement.step, by rank
+	isOn      bool
+	isDue     bool              // a member has not been compared with the others yet
+	agreedAt  []ringleader.Step // agreement.step, by rank
+	witnesses int64             // of agreement.ofState; 0: unknown
 }
 
 // wantsSpotChecks tells whether this member may expect the others to compute the same bits.
@@ -56,7 +61,7 @@ func (g *generation) wantsSpotChecks() bool {
 }
 
 // planSpotChecks lets the members of a new generation tell each other what they know.
-func (g *generation) planSpotChecks(ctx context.Context) error {
+func (g *generation) planSpotChecks(ctx context.Context, sharesAgreement bool) error {
 	own := &g.replica.agreement
 	step := int64(own.step)
 	if !g.wantsSpotChecks() { // members may have been sent different waivers
@@ -70,6 +75,18 @@ func (g *generation) planSpotChecks(ctx context.Context) error {
 	g.spotChecks = spotChecks{isOn: slices.Min(all[0]) >= 0, isDue: slices.Contains(all[0], 0)}
 	for _, step := range all[0] {
 		g.spotChecks.agreedAt = append(g.spotChecks.agreedAt, ringleader.Step(step))
+	}
+	if !sharesAgreement {
+		own.ofState.Store(max(own.ofState.Load(), slices.Max(all[0])))
+		return nil
+	}
+	if all, err = g.gatherNumbers(ctx, own.ofState.Load(), own.witnesses); err != nil {
+		return err
+	}
+	last := slices.Max(all[0])
+	own.ofState.Store(last)
+	if witness := slices.Index(g.spotChecks.agreedAt, ringleader.Step(last)); witness >= 0 {
+		g.spotChecks.witnesses = all[1][witness]
 	}
 	return nil
 }
@@ -137,6 +154,8 @@ func (g *generation) recordAgreement() {
 		own.step = next
 		own.checks++
 	}
+	own.ofState.Store(int64(own.step))
+	own.witnesses, plan.witnesses = int64(g.size), int64(g.size)
 	plan.isDue, plan.agreedAt = false, slices.Repeat([]ringleader.Step{own.step}, g.size)
 }
 
@@ -152,35 +171,44 @@ func (g *generation) judgeRepeatedDifference(ctx context.Context, owner int) err
 	if err != nil || slices.Max(all[0]) < maxDifferences {
 		return err
 	}
-	return g.objectToMembers(owner, (owner+1)%g.size)
+	return g.objectToMembers(owner, (owner+1)%g.size, g.findLastAgreement())
 }
 
 // objectToDifference names two members whose hashes differ. It prefers two that have trained
-// together, since only their difference casts doubt on the state.
+// together. The state is beyond doubt only if all members of its last agreement still agree.
 func (g *generation) objectToDifference(hashes []int64) error {
-	agreedAt := g.spotChecks.agreedAt
+	agreedAt, last := g.spotChecks.agreedAt, g.findLastAgreement()
 	first, second := slices.Index(agreedAt, slices.Max(agreedAt)), -1
+	var steady int64
 	for rank, hash := range hashes {
-		if hash != hashes[first] && (second < 0 || agreedAt[rank] > agreedAt[second]) {
+		if hash == hashes[first] && agreedAt[rank] == last {
+			steady++
+		} else if hash != hashes[first] && (second < 0 || agreedAt[rank] > agreedAt[second]) {
 			second = rank
 		}
 	}
-	return g.objectToMembers(min(first, second), max(first, second))
+	if steady > 0 && steady == g.spotChecks.witnesses {
+		last = 0
+	}
+	return g.objectToMembers(min(first, second), max(first, second), last)
+}
+
+func (g *generation) findLastAgreement() ringleader.Step {
+	return ringleader.Step(g.replica.agreement.ofState.Load())
 }
 
 // disagreement is the error of a job whose members compute different gradients.
 type disagreement struct {
 	error
-	agreedAt ringleader.Step // 0: the two have made no step together
+	agreedAt ringleader.Step // later steps are in doubt; 0: none is
 }
 
 func (d *disagreement) Unwrap() error { return d.error }
 
-func (g *generation) objectToMembers(first, second int) error {
-	agreedAt := min(g.spotChecks.agreedAt[first], g.spotChecks.agreedAt[second])
+func (g *generation) objectToMembers(first, second int, agreedAt ringleader.Step) error {
 	before := "they have made no step together"
 	if agreedAt > 0 {
-		before = fmt.Sprintf("they last agreed at step %d", agreedAt)
+		before = fmt.Sprintf("the job's workers last agreed at step %d", agreedAt)
 	}
 	found := objection.Disagreement.Object(
 		fmt.Sprintf("the workers %s and %s compute different gradients for the same examples at step %d, and %s",
@@ -208,13 +236,17 @@ func (g *generation) markUnconfirmed(ctx context.Context, err error) error {
 }
 
 // checkConfirmed objects to continuing the checkpoint in dir if markUnconfirmed has marked it.
-func (g *generation) checkConfirmed(ctx context.Context, store checkpoints.Store, dir string) error {
+// Otherwise the replica takes over its last agreement, unless it is the source of a fork.
+func (g *generation) checkConfirmed(ctx context.Context, store checkpoints.Store, dir string, isFork bool) error {
 	if !g.spec.What.HasProgram() {
 		return nil
 	}
 	origin, err := checkpoints.ReadOrigin(ctx, store, dir)
 	if errors.Is(err, checkpoints.ErrUnavailable) { // a damaged origin counts as none
 		return g.blameSelf(err)
+	}
+	if origin != nil && !isFork {
+		g.replica.agreement.ofState.Store(origin.LastAgreement)
 	}
 	if slices.ContainsFunc(origin.ListWriters(), func(w *checkpoints.Origin) bool { return w == nil || w.AgreedAt == 0 }) {
 		return nil

@@ -28,6 +28,7 @@ func (g *generation) obtainState(ctx context.Context) error {
 		return nil
 	}
 	r.backlog = saver.Backlog{} // for the same reason
+	r.agreement.ofState.Store(0)
 	if len(g.assign.Holders) > 0 {
 		return g.fetchState(ctx, step)
 	}
@@ -80,7 +81,7 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 	}
 	if err == nil {
 		g.noteOtherClass(manifest)
-		if err := g.checkConfirmed(ctx, store, dir); err != nil {
+		if err := g.checkConfirmed(ctx, store, dir, g.isFork(st)); err != nil {
 			return err
 		}
 	}

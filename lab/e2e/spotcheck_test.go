@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -76,30 +78,67 @@ func TestWhichStepsAreCompared(t *testing.T) {
 	}
 }
 
-func TestNewMemberIsComparedAtOnce(t *testing.T) {
-	slowtest.Mark(t)
-	t.Parallel()
-	const waits = `
+// holdsAtStep30 waits in that step if the working directory has a port.txt.
+const holdsAtStep30 = latePhase + `
 import os, socket
 plain = gradient
 def gradient(params, batch, step, config):
     if step == 30 and os.path.exists("port.txt"):
         socket.create_connection(("127.0.0.1", int(open("port.txt").read()))).recv(1)
     return plain(params, batch, step, config)`
-	file := writeProgram(t, latePhase+waits, "steps: 90", "workers: {min: 2}")
+
+// TestLastAgreementOutlivesWorkers: the worker that has spoilt steps comes back as a new one, which
+// is compared at once.
+func TestLastAgreementOutlivesWorkers(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	for _, losesBoth := range []bool{false, true} {
+		file := writeProgram(t, holdsAtStep30, "steps: 90", "workers: {min: 2}, checkpoint: {every: 20}")
+		d, willing := startForPrograms(t)
+		steady, lost := willing.startIn("steady", "2"), willing.startIn("lost", "7")
+		listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		noError(t, err)
+		defer listener.Close()
+		noError(t, listener.SetDeadline(time.Now().Add(limit)))
+		noError(t, os.WriteFile(lost.cmd.Dir+"/port.txt", fmt.Append(nil, listener.Addr().(*net.TCPAddr).Port), 0o644))
+		submit := append([]string{"job", "submit", file, "--set=what.program.config.from=10"}, d.flags...)
+		mustRun(t, append(submit, "--key=study")...)
+		held, err := listener.Accept()
+		noError(t, err)
+		defer held.Close()
+		noError(t, local.Poll(t.Context(), limit, "a checkpoint is committed", func(context.Context) (bool, error) {
+			return len(d.showJob("study").Checkpoints) > 0, nil
+		}))
+		noError(t, lost.cmd.Process.Kill())
+		if losesBoth {
+			noError(t, steady.cmd.Process.Kill())
+			willing.startIn("steady2", "2")
+		}
+		outdated := willing.startIn("outdated", "7")
+		s := &study{T: t}
+		s.expectRefusal(append([]string{"job", "watch", "study"}, d.flags...), "outdated", "steady", "last agreed at step 1;")
+		noError(t, os.WriteFile(outdated.cmd.Dir+"/phase.txt", []byte("2"), 0o644))
+		s.expectRefusal(append(submit, "--key=resumed", "--resume=study", "--wait"), "objection unconfirmed-steps")
+	}
+}
+
+// TestNewcomerCastsNoDoubt: all workers that have trained the state still agree.
+func TestNewcomerCastsNoDoubt(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	file := writeProgram(t, latePhase, "steps: 100000000", "workers: {min: 2}")
 	d, willing := startForPrograms(t)
-	willing.startIn("steady", "2")
-	lost := willing.startIn("lost", "2")
-	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	noError(t, err)
-	defer listener.Close()
-	noError(t, listener.SetDeadline(time.Now().Add(limit)))
-	noError(t, os.WriteFile(lost.cmd.Dir+"/port.txt", fmt.Append(nil, listener.Addr().(*net.TCPAddr).Port), 0o644))
+	willing.startIn("first", "2")
+	willing.startIn("second", "2")
 	mustRun(t, append([]string{"job", "submit", file, "--key=study", "--set=what.program.config.from=10"}, d.flags...)...)
-	held, err := listener.Accept()
-	noError(t, err)
-	defer held.Close()
-	noError(t, lost.cmd.Process.Kill())
+	noError(t, local.Poll(t.Context(), limit, "the job reads the file", func(context.Context) (bool, error) {
+		return d.showJob("study").Step > 10, nil
+	}))
 	willing.startIn("outdated", "7")
-	(&study{T: t}).expectRefusal(append([]string{"job", "watch", "study"}, d.flags...), "outdated", "steady", "at step 31", "have made no step together")
+	(&study{T: t}).expectRefusal(append([]string{"job", "watch", "study"}, d.flags...), "outdated", "have made no step together")
+	for _, origin := range mustGlob(t, d.showJob("study").Store()+"/step-*/origin.json") {
+		if text := readFile(t, origin); strings.Contains(text, "agreed_at") {
+			t.Errorf("a checkpoint is marked: %s", text)
+		}
+	}
 }
