@@ -106,6 +106,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		MaxWorkers: j.Demand.MaxWorkers, Unpinned: j.Demand.Unpinned,
 		Archived: state.IsArchived(j), Deleting: j.Deleting, Kept: j.Kept, ExpiresMs: l.findExpiry(j),
 		Run: int32(readRunNumber(j)), StoredFiles: describeStoredFiles(j),
+		DeviceMs: state.DeviceMs(j, l.c.cfg.Now().UnixMilli()),
 	}
 	if m := j.Metric; m != nil {
 		i.Metric = &rpcpb.Metric{Name: m.Name, Lowest: m.Lowest, Guessed: m.Guessed}

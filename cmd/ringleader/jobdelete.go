@@ -75,13 +75,19 @@ func nameHolder(owner, queue string) (text string) {
 func jobCancel() *cobra.Command {
 	var chosen selectionFlags
 	cmd := &cobra.Command{
-		Use: "cancel ID...", Short: "Cancel jobs, and keep their checkpoints",
-		Long:    "With --owner alone, the command cancels all of that person's jobs, even if the person is locked out.",
+		Use: "cancel ID...", Short: "Save the last step of jobs, and end them",
+		Long: `
+The command waits until each job has ended, and names the step that is kept. A job
+gets as long to save it as after SIGTERM, so a job that hangs ends too. With --owner
+alone, the command cancels all of that person's jobs, even if the person is locked out.`,
 		Example: "  ringleader job cancel job-abcdefghij\n  ringleader job cancel --sweep tune\n  ringleader job cancel --owner ada --dry-run",
 	}
 	chosen.register(cmd, client.Selection.CheckCancellation)
 	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		jobs, err := cl.CancelJobs(ctx, chosen.Selection, chosen.dryRun)
+		if !chosen.dryRun {
+			awaitCancelled(ctx, cl, jobs)
+		}
 		for _, j := range jobs {
 			chosen.warnOfOwner(cmd.ErrOrStderr(), cl.Person(), j.Id, j.Owner)
 			warnOfNamesake(cl, j, chosen.Jobs...)
@@ -103,6 +109,25 @@ func jobCancel() *cobra.Command {
 		}
 		return err
 	})
+}
+
+// cancelLimit is how long job cancel waits. It covers a step that hangs, and then a checkpoint.
+const cancelLimit = 90 * time.Second
+
+// awaitCancelled replaces each job with its latest description. One that is still saving a large
+// state at the limit ends later.
+func awaitCancelled(ctx context.Context, cl *client.Client, jobs []*rpcpb.JobInfo) {
+	ctx, cancel := context.WithTimeout(ctx, cancelLimit)
+	defer cancel()
+	for i, j := range jobs {
+		if j.EndedMs == 0 {
+			// The job ends without this command too.
+			_ = cl.Watch(ctx, j.Id, func(now *rpcpb.JobInfo) error {
+				jobs[i] = now
+				return nil
+			})
+		}
+	}
 }
 
 func jobDelete() *cobra.Command {

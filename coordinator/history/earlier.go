@@ -59,6 +59,7 @@ var (
 		newPattern(KindQueued, CauseTooFewWorkers, `no member can go on`),
 		newPattern(KindFinishing, "", `the last step is done`),
 		newPattern(KindSucceeded, "", `finished at step STEP`),
+		newPattern(KindCancelled, "", `cancelled; step STEP`),
 		newPattern(KindCancelled, "", `cancelled`),
 		newPattern(KindFailed, CauseBrokenRecord, `failed: `+BrokenRecord),
 		newPattern(KindFailed, CauseUnable, `failed: no worker can train this job: worker WORKER: `),

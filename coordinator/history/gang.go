@@ -161,6 +161,11 @@ func StoringForPause(step int64, workers []string) Line {
 	return cause(CausePausing, "", "the job pauses; storing the state at step %d on %s", step, joinNames(workers))
 }
 
+// StoringForCancel is StoringForPause for a job that is cancelled.
+func StoringForCancel(step int64, workers []string) Line {
+	return cause(CausePausing, "", "the job is cancelled; storing the state at step %d on %s", step, joinNames(workers))
+}
+
 // StoringOnKeeper is the cause of a gang of one that waits until a store takes its state.
 func StoringOnKeeper(step int64, worker string) Line {
 	return cause(CauseUnstored, "", "the state at step %d cannot be stored; worker %s waits with it, and the others are free", step, worker)
@@ -195,7 +200,12 @@ func HowSilent(lease time.Duration) string { return fmt.Sprintf("not heard for %
 func HowNoReport(wait time.Duration) string { return fmt.Sprintf("no report within %v", wait) }
 
 // Cancelled says that a gang has ended because a person wanted that.
-func Cancelled() Line { return Line{Detail{Kind: KindCancelled}, "cancelled"} }
+func Cancelled(kept int64) Line {
+	if kept == 0 {
+		return Line{Detail{Kind: KindCancelled}, "cancelled; no step is kept"}
+	}
+	return Line{Detail{Kind: KindCancelled, Step: kept}, fmt.Sprintf("cancelled; step %d is kept", kept)}
+}
 
 // TimeLimit is why a job pauses that no person has paused.
 func TimeLimit(limit time.Duration) string {

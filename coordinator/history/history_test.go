@@ -52,7 +52,7 @@ func TestEarlierCoordinatorsKeepTheKinds(t *testing.T) {
 		CheckpointRefused(3, "step-00000003-0a", "damaged"), Dispute(3, Digests("a", "1", "b", "2")),
 		PauseRequested("ann"), PauseWithdrawn("ann"), CancelRequested("ann"), CancelWithdrawn("ann"),
 		PausedInQueue("ann", ""), PausedInQueue("", limit), Paused(3, ""), Paused(3, limit), PausedUnstored(0, false, limit),
-		Resumed("ann"), Retried("ann"), Stored(3, ""), Stored(3, "j"), CancelledInQueue("ann"), Cancelled(), Finishing(0),
+		Resumed("ann"), Retried("ann"), Stored(3, ""), Stored(3, "j"), CancelledInQueue("ann"), Cancelled(0), Cancelled(3), Finishing(0),
 		Succeeded(3), Evaluation(3, "recall 1"), WorkerSlow("w", "h", 3, 2, 1), WorkerFast("w", 3), WorkerUnable("w", "no data"),
 		CheckpointSkipped(3, "w", "full"), PauseUnstored(3, "w", "full"), CheckpointDropped(3, "two states"),
 		CheckpointNotCommitted(3, errors.New("stale")), FinalUnstored(3, "w", "full"),

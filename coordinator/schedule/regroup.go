@@ -30,7 +30,7 @@ func (r *reconciler) replaceGang(c *claim) {
 	holdsSteps := pause && r.newestStep(c, slices.Concat(r.listDraining(c), c.listCutOff(), g.survivors)) > c.storedStep()
 	switch {
 	case c.Wish == logpb.JobAction_JOB_ACTION_CANCEL:
-		r.finishJob(c, logpb.JobState_JOB_STATE_CANCELLED, history.Cancelled())
+		r.cancelGang(c)
 	case r.isUnstored(c) && r.keepStateOnOne(c):
 	case pause && !holdsSteps && (g.left == 0 || !g.fault || len(r.holdersMayReturn(c)) == 0):
 		r.pauseUnstored(c)
@@ -57,6 +57,19 @@ func (r *reconciler) replaceGang(c *claim) {
 	default:
 		r.noteWaiting(c, len(members))
 	}
+}
+
+// cancelGang ends a job that is cancelled. Members that hold later steps than the store get one
+// attempt to store them.
+func (r *reconciler) cancelGang(c *claim) {
+	_, isUnstored := r.v.Unstored[c.Id]
+	newest, holders := r.findHolders(c, slices.Concat(r.listDraining(c), c.gang.survivors))
+	if newest > c.storedStep() && !c.gang.StoreOnly && !isUnstored {
+		holders = r.chooseStorers(c, holders)
+		r.storeState(c, holders, history.StoringForCancel(newest, holders))
+		return
+	}
+	r.finishJob(c, logpb.JobState_JOB_STATE_CANCELLED, history.Cancelled(c.storedStep()))
 }
 
 // resumeGang creates the next generation, at the highest step that one of its members holds.

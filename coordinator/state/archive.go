@@ -53,7 +53,7 @@ func (v View) listFirstEnded(archived bool, keep int) (jobs []*logpb.Job) {
 func (s *State) archiveJobs(c *logpb.JobsArchived) (Result, error) {
 	for j := range s.view.Jobs() {
 		if ended, named := c.EndedMs[j.Id]; named && Ended(j) && j.EndedMs == ended && !IsArchived(j) && !j.Deleting {
-			s.view.putJob(j, Archived(j))
+			s.archiveJob(j)
 		}
 	}
 	s.boundEndedJobs()
@@ -68,11 +68,19 @@ func (s *State) boundEndedJobs() {
 		return
 	}
 	for _, j := range s.view.listFirstEnded(false, maxUnarchived) {
-		s.view.putJob(j, Archived(j))
+		s.archiveJob(j)
 	}
 	for _, j := range s.view.listFirstEnded(true, archiveLimit) {
 		s.view.removeJob(j)
 	}
+}
+
+func (s *State) archiveJob(j *logpb.Job) {
+	a := Archived(j)
+	if s.view.logVersion >= JobUsageVersion {
+		a.EarlierDeviceMs = DeviceMs(j, j.EndedMs)
+	}
+	s.view.putJob(j, a)
 }
 
 // Archived returns what the state keeps of an ended job.

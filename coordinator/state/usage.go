@@ -1,7 +1,9 @@
 package state
 
 import (
+	"cmp"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,6 +108,31 @@ func (v *View) countTime(j *logpb.Job, device string, n, from, until int64) {
 		v.addUsage(&logpb.Usage{Day: day, Person: j.Owner, Queue: j.Demand.Queue, Device: device, DeviceMs: n * (end - from)})
 		from = end
 	}
+}
+
+// JobUsageVersion is the version of the log from which a job keeps the time of its old generations.
+const JobUsageVersion = 14
+
+// DeviceMs returns the time for which workers have been present in a job's gangs until nowMs.
+func DeviceMs(j *logpb.Job, nowMs int64) int64 {
+	total, end := j.EarlierDeviceMs, cmp.Or(j.EndedMs, nowMs)
+	for _, g := range slices.Backward(j.Generations) {
+		total += countDeviceMs(g, end)
+		end = g.CreatedMs
+	}
+	return total
+}
+
+// countDeviceMs is DeviceMs for one generation, which has ended by latestMs.
+func countDeviceMs(g *logpb.Generation, latestMs int64) (total int64) {
+	for rank := range g.Members {
+		end := cmp.Or(g.EndedMs, latestMs)
+		if a := FindAbsence(g, rank); a != nil {
+			end = min(end, a.SinceMs)
+		}
+		total += max(end-g.CreatedMs, 0)
+	}
+	return total
 }
 
 // addUsage takes over u.

@@ -3401,11 +3401,12 @@ type Job struct {
 	Pruned      bool   `protobuf:"varint,171,opt,name=pruned,proto3" json:"pruned,omitempty"` // see JobPruned; until the job's next commit
 	// Those who may read its weights may read its project or stored files too. Before version 0.13,
 	// only its owner could.
-	SharesFiles   bool         `protobuf:"varint,180,opt,name=shares_files,json=sharesFiles,proto3" json:"shares_files,omitempty"`
-	Moves         []*StoreMove `protobuf:"bytes,181,rep,name=moves,proto3" json:"moves,omitempty"`   // oldest first; its stored record may lack the last ones
-	Sketch        *Sketch      `protobuf:"bytes,210,opt,name=sketch,proto3" json:"sketch,omitempty"` // as of the end of its last gang
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SharesFiles     bool         `protobuf:"varint,180,opt,name=shares_files,json=sharesFiles,proto3" json:"shares_files,omitempty"`
+	Moves           []*StoreMove `protobuf:"bytes,181,rep,name=moves,proto3" json:"moves,omitempty"`                                               // oldest first; its stored record may lack the last ones
+	Sketch          *Sketch      `protobuf:"bytes,210,opt,name=sketch,proto3" json:"sketch,omitempty"`                                             // as of the end of its last gang
+	EarlierDeviceMs int64        `protobuf:"varint,220,opt,name=earlier_device_ms,json=earlierDeviceMs,proto3" json:"earlier_device_ms,omitempty"` // of the generations that it no longer lists
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -3744,6 +3745,13 @@ func (x *Job) GetSketch() *Sketch {
 		return x.Sketch
 	}
 	return nil
+}
+
+func (x *Job) GetEarlierDeviceMs() int64 {
+	if x != nil {
+		return x.EarlierDeviceMs
+	}
+	return 0
 }
 
 // Outcome is what the state keeps of the spec and the histories of an archived job.
@@ -4272,7 +4280,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12#\n" +
-	"\fpredecessors\x18\xaa\x01 \x03(\tR\fpredecessors\"\xf4\r\n" +
+	"\fpredecessors\x18\xaa\x01 \x03(\tR\fpredecessors\"\xa1\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -4324,7 +4332,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06pruned\x18\xab\x01 \x01(\bR\x06pruned\x12\"\n" +
 	"\fshares_files\x18\xb4\x01 \x01(\bR\vsharesFiles\x123\n" +
 	"\x05moves\x18\xb5\x01 \x03(\v2\x1c.ringleader.log.v1.StoreMoveR\x05moves\x122\n" +
-	"\x06sketch\x18\xd2\x01 \x01(\v2\x19.ringleader.log.v1.SketchR\x06sketchB\x0f\n" +
+	"\x06sketch\x18\xd2\x01 \x01(\v2\x19.ringleader.log.v1.SketchR\x06sketch\x12+\n" +
+	"\x11earlier_device_ms\x18\xdc\x01 \x01(\x03R\x0fearlierDeviceMsB\x0f\n" +
 	"\r_search_after\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +

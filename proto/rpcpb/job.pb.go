@@ -182,7 +182,8 @@ type JobInfo struct {
 	Pruned         bool         `protobuf:"varint,170,opt,name=pruned,proto3" json:"pruned,omitempty"`                                     // `checkpoint prune` has deleted its newest or its best checkpoint
 	Warning        string       `protobuf:"bytes,171,opt,name=warning,proto3" json:"warning,omitempty"`                                    // only in the answer to a submission or a change
 	// The store's mark follows kept. Only in the answer to keep or unkeep.
-	StoreAgrees   bool `protobuf:"varint,180,opt,name=store_agrees,json=storeAgrees,proto3" json:"store_agrees,omitempty"`
+	StoreAgrees   bool  `protobuf:"varint,180,opt,name=store_agrees,json=storeAgrees,proto3" json:"store_agrees,omitempty"`
+	DeviceMs      int64 `protobuf:"varint,220,opt,name=device_ms,json=deviceMs,proto3" json:"device_ms,omitempty"` // for which workers were members of its gangs, summed over the workers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -439,6 +440,13 @@ func (x *JobInfo) GetStoreAgrees() bool {
 		return x.StoreAgrees
 	}
 	return false
+}
+
+func (x *JobInfo) GetDeviceMs() int64 {
+	if x != nil {
+		return x.DeviceMs
+	}
+	return 0
 }
 
 // Evaluation is the score of a step.
@@ -2795,7 +2803,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\x92\t\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xb0\t\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2832,7 +2840,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12\x17\n" +
 	"\x06pruned\x18\xaa\x01 \x01(\bR\x06pruned\x12\x19\n" +
 	"\awarning\x18\xab\x01 \x01(\tR\awarning\x12\"\n" +
-	"\fstore_agrees\x18\xb4\x01 \x01(\bR\vstoreAgrees\"6\n" +
+	"\fstore_agrees\x18\xb4\x01 \x01(\bR\vstoreAgrees\x12\x1c\n" +
+	"\tdevice_ms\x18\xdc\x01 \x01(\x03R\bdeviceMs\"6\n" +
 	"\n" +
 	"Evaluation\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x14\n" +

@@ -110,6 +110,13 @@ var ErrDispensable = errors.New("the checkpoint does not depend on this")
 
 var errStuck = errors.New("a call does not return")
 
+// IsFailing tells whether the store has refused the checkpoint that is under way.
+func (s *Saver) IsFailing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.underWay) > 0 && s.underWay[0].failure != nil
+}
+
 // Advances tells whether a checkpoint is under way that has neither failed nor stalled.
 func (s *Saver) Advances() bool {
 	s.mu.Lock()

@@ -39,6 +39,8 @@ type Job struct {
 	Submitted    time.Time `json:"submitted"`
 	Ended        time.Time `json:"ended,omitzero"`
 	Workers      int       `json:"workers"` // that the job has now
+	// DeviceHours sums the time for which workers were in its gangs.
+	DeviceHours float64 `json:"device_hours,omitempty"`
 	// Progress is that of the newest generation. It is missing until the first step.
 	Progress    *Progress       `json:"progress,omitempty"`
 	Generations []Generation    `json:"generations"` // a list of jobs has only the newest
@@ -215,7 +217,7 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 		JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps, Pruned: j.Pruned, Warning: j.Warning,
 		Submitted: timeOfMillis(j.SubmittedMs), Generations: []Generation{}, Checkpoints: []Checkpoint{}, Spec: j.Spec,
 	}
-	o.Run = int(j.Run)
+	o.Run, o.DeviceHours = int(j.Run), float64(j.DeviceMs)/float64(time.Hour.Milliseconds())
 	o.Queue, o.Sweep = j.Queue, sweep.Of(j.Key)
 	o.ReasonDetail = describeDetail(history.Read(j.ReasonDetail))
 	if j.EndedMs != 0 {
