@@ -17,7 +17,7 @@ type DataFile struct {
 	Size     int64  `json:"size"`
 	Modified int64  `json:"modified_ns"` // Unix time
 	// Hashes of some spread blocks, and of all bytes. Whole is empty if the blocks cover the file,
-	// or if the files are too large. Both are empty for hidden files, and before version 0.14.
+	// or if the files are too large. Both are empty before version 0.14, and in its hidden files.
 	Blocks string `json:"blocks,omitempty"`
 	Whole  string `json:"whole,omitempty"`
 }

@@ -18,6 +18,9 @@ const (
 	blockSize     = 4096
 )
 
+// IsSampled tells whether the file's hashes leave out some of its bytes.
+func (f DataFile) IsSampled() bool { return f.Whole == "" && f.Size > sampledBlocks*blockSize }
+
 // DescribeOnDisk returns the file as this machine has it now, with the hashes that f has. It
 // returns false if the file cannot be read.
 func (f DataFile) DescribeOnDisk() (now DataFile, ok bool) {

@@ -27,34 +27,45 @@ func (s *Submitter) checkRepeat(ctx context.Context, cl *client.Client, old *rpc
 			s.printNotes([]string{fmt.Sprintf("today's files cannot be compared with those of the job with this key: %v", err)})
 		}
 	}
-	changes := s.compareDataFiles(ctx, cl, old)
+	changes, written := s.compareDataFiles(ctx, cl, old)
 	found := project.ObjectToEdits(edited, old.Id)
 	found = append(found, checkpoints.ObjectToDataChanges(changes, &request.program, project.AdviseOnEdits(old.Id))...)
+	first, _ := job.FromCanonical(old.Spec) // an archived job may have none
+	now := request.program
+	if opened := request.files.opened; opened != nil && !request.onWorker {
+		found = append(found, opened.CompareInputs(&first.What.Program, project.WordForRun(old.Id))...)
+		now.Numerics, now.DataSample = opened.Numerics(), opened.DataSample
+		written = append(written, opened.Made...)
+	}
+	s.written = append(s.written, written...)
+	found = s.written.Excuse(found, &first.What.Program, &now, old.State == rpcpb.JobState_JOB_STATE_SUCCEEDED)
 	if err := request.program.Waivers().Check(found...); err != nil {
 		return fmt.Errorf("--key %s is that of job %s, which keeps the files of its submission: %w", printable.Escape(request.Key), old.Id, err)
 	}
-	if warning := checkpoints.WarnOfDataChanges(changes); warning != "" {
+	if warning := checkpoints.WarnOfDataChanges(s.written.DropChanges(changes, &now)); warning != "" {
 		s.printNotes([]string{warning})
 	}
 	return nil
 }
 
-// compareDataFiles returns the data files of a job that differ on this machine.
-func (s *Submitter) compareDataFiles(ctx context.Context, cl *client.Client, j *rpcpb.JobInfo) []checkpoints.DataChange {
+// compareDataFiles returns the data files of a job that differ on this machine, and those that it
+// has written.
+func (s *Submitter) compareDataFiles(ctx context.Context, cl *client.Client, j *rpcpb.JobInfo) (_ []checkpoints.DataChange, written checkpoints.Written) {
 	spec, _ := job.FromCanonical(j.Spec) // an archived job may have none
-	if len(j.Checkpoints) == 0 || s.hasSlowStore {
-		return nil
+	if !spec.What.HasProgram() && len(j.Checkpoints) == 0 || s.hasSlowStore {
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, dataFilesLimit)
 	defer cancel()
 	var recorded []checkpoints.DataFile
 	if relayed, err := cl.OpenStore(ctx, j.Id); err == nil {
-		recorded = readDataFiles(ctx, relayed, j)
+		recorded, written = readDataFiles(ctx, relayed, j)
 		relayed.Close()
 	}
-	if len(recorded) == 0 && spec.How.Store != "" { // the coordinators do not reach every store
+	// The coordinators do not reach every store.
+	if len(recorded)+len(written) == 0 && spec.How.Store != "" {
 		if store, _, err := s.opener().Stores.OpenRun(ctx, spec.How.Store); err == nil {
-			recorded = readDataFiles(ctx, store, j)
+			recorded, written = readDataFiles(ctx, store, j)
 			store.Close()
 		}
 	}
@@ -63,16 +74,20 @@ func (s *Submitter) compareDataFiles(ctx context.Context, cl *client.Client, j *
 	if !slices.Equal(recorded, s.dataFiles.recorded) {
 		s.dataFiles.recorded, s.dataFiles.present = recorded, checkpoints.DescribeDataFiles(recorded)
 	}
-	return checkpoints.CompareDataFiles(recorded, s.dataFiles.present)
+	return checkpoints.CompareDataFiles(recorded, s.dataFiles.present), written
 }
 
-// readDataFiles returns the data files of a job with a checkpoint. It returns none after an error,
-// since a submitter needs no access to the job's store.
-func readDataFiles(ctx context.Context, store checkpoints.Store, j *rpcpb.JobInfo) (files []checkpoints.DataFile) {
+// readDataFiles returns the data files of a job, and those that it has written. It returns none
+// after an error, since a submitter needs no access to the job's store.
+func readDataFiles(ctx context.Context, store checkpoints.Store, j *rpcpb.JobInfo) (files []checkpoints.DataFile, written checkpoints.Written) {
+	written, _ = checkpoints.ReadWritten(ctx, store)
+	if len(j.Checkpoints) == 0 {
+		return nil, written
+	}
 	if j.Run != 0 {
 		files, _ = checkpoints.ReadDataFiles(ctx, store, int(j.Run))
 	} else {
 		files, _ = checkpoints.ReadDataFilesAt(ctx, store, j.Checkpoints[len(j.Checkpoints)-1].Directory)
 	}
-	return files
+	return files, written
 }

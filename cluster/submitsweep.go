@@ -117,14 +117,19 @@ func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJo
 		}
 	}
 	_ = checks.Wait() // the error is that of the first job, not of the first answer
-	for _, j := range jobs {
+	var doubted []int // a later job may have written the file that differs
+	for i, j := range jobs {
 		if j.refusal != nil {
 			return j.blame(j.refusal)
 		}
-		if j.Existed && j.prepared.hasProgram() {
-			if err := s.checkRepeat(ctx, cl, j.Sent.JobInfo, j.prepared); err != nil {
-				return j.blame(err)
-			}
+		if j.Existed && j.prepared.hasProgram() && s.checkRepeat(ctx, cl, j.Sent.JobInfo, j.prepared) != nil {
+			doubted = append(doubted, i)
+		}
+	}
+	for _, i := range doubted {
+		j := jobs[i]
+		if err := s.checkRepeat(ctx, cl, j.Sent.JobInfo, j.prepared); err != nil {
+			return j.blame(err)
 		}
 	}
 	return ctx.Err()

@@ -30,6 +30,11 @@ const (
 	// ScoredWeights adds the weights that a validation has scored to the state of a script's step,
 	// if a hook changes them before the step ends.
 	ScoredWeights Corrections = "scored_weights"
+	// OwnGenerators seeds the generators of random numbers that a data set holds for each shard.
+	OwnGenerators Corrections = "own_generators"
+	// RealProcesses answers each question for the number of a trainer's processes with
+	// what.program.nproc, and objects to a gather or a sum among them outside of a training step.
+	RealProcesses Corrections = "real_processes"
 	// GPUDefault makes the GPU PyTorch's default in loss through its default tensor type, and not
 	// through a mode that sees every operator. A few functions, such as torch.normal, follow only
 	// the former.
@@ -43,7 +48,7 @@ const (
 
 	// AllCorrections are those that this release knows.
 	AllCorrections = EvaluatedAnnotations + " " + SetupSeed + " " + WorldSize + " " + Namesakes + " " +
-		ValidationSteps + " " + ScoredWeights + " " + GPUCorrections
+		ValidationSteps + " " + ScoredWeights + " " + OwnGenerators + " " + RealProcesses + " " + GPUCorrections
 )
 
 // Has reports whether c includes one correction.

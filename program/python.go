@@ -97,7 +97,7 @@ func forkPython(opener *pyproc.Process, o *Options, timeout pyproc.Timeout) (*py
 }
 
 func (o *Options) processConfig() pyproc.Config {
-	return pyproc.Config{Program: o.What.Program.File, Redactor: o.redactor, Heartbeat: o.Heartbeat, Hang: o.Hang, Note: o.Note, Warn: o.warn}
+	return pyproc.Config{Program: o.What.Program.File, Redactor: o.redactor, Heartbeat: o.Heartbeat, Hang: o.Hang, Note: o.Note, Warn: o.warn, Record: o.recordWritten}
 }
 
 // ofLauncher matches the variables by which srun, mpiexec, torchrun and accelerate place a process

@@ -3,25 +3,15 @@ package program
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 )
 
 // A data sample has hashes of ever more examples: "64:1a2b 256:3c4d". See job.Program.DataSample.
 // That of a stream has one hash, and then the sizes of its files: "2:1a2b a.csv=81 b.csv=93". With
 // many files, each size is that of a run of them: "a.csv,m.csv=1200".
-
-// sampledExamples returns the number of examples that a data sample covers.
-func sampledExamples(sample string) (n int) {
-	for field := range strings.FieldsSeq(sample) {
-		if examples, _, isHash := strings.Cut(field, ":"); isHash {
-			n, _ = strconv.Atoi(examples)
-		}
-	}
-	return n
-}
 
 // SameData tells whether two data samples agree, as far as both go. An empty one agrees with all.
 // Only the hashes count, since names may be hidden in one and not in the other.
@@ -35,7 +25,7 @@ func listSizes(sample string) (names []string, sizes map[string]string) {
 	sizes = map[string]string{}
 	var known *printable.Redactor // none; the sample of an earlier version may have queries
 	for field := range strings.FieldsSeq(known.HideInSample(sample)) {
-		if at := strings.LastIndexByte(field, '='); at >= 0 {
+		if at := strings.LastIndexByte(field, '='); at >= 0 && !printable.IsInputField(field) {
 			names, sizes[field[:at]] = append(names, field[:at]), field[at+1:]
 		}
 	}
@@ -60,7 +50,7 @@ func nameChangedPart(was, now string) string {
 			return name + " is new among the parts"
 		}
 	}
-	if old, n := sampledExamples(was), sampledExamples(now); old != n {
+	if old, n := inputs.CountSampled(was), inputs.CountSampled(now); old != n {
 		return fmt.Sprintf("the number of parts is %d, and was %d", n, old)
 	}
 	if len(oldNames) > 0 && !hasRuns && !slices.Equal(oldNames, names) {

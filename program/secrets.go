@@ -24,6 +24,8 @@ func (o *Options) hideSecrets() {
 	o.What.Program.DataSample = redactor.HideInSample(o.What.Program.DataSample)
 }
 
+func (o *Options) hasSecret(text string) bool { return o.redactor.Hide(text) != text }
+
 // hideInNames returns names without secrets and credentials. Names that differed still do. The
 // public ones stay: each user sees them in the job file.
 func hideInNames(r *printable.Redactor, names []string, public ...string) []string {

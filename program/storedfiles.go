@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,6 +62,7 @@ func (p *Program) unpackCopy(ctx context.Context) error {
 	o.served = &pyproc.ServeFilesRequest{
 		Always: o.OnlyStoredFiles || isReplay, StoredMs: o.Copy.Record.StoredMs, OnCluster: o.Copy.Record.OnCluster,
 		FindsOutputs: o.ListsUsage && !o.KeepsCopy, Waived: append([]string{}, o.What.Program.ObjectionWaivers()...),
+		Written: o.listWritten().ListNames(),
 	}
 	o.loadsInTurns = o.Debug == nil && o.Copy.LoadsInTurns() // a debugger may stop in the loading
 	if o.served.Tree, o.served.Index, err = o.Copy.Unpack(folder.Path); err == nil {
@@ -138,9 +140,19 @@ func (p *Program) CaptureFiles(selected *project.Project, began, scriptBegan tim
 	var warnings []string
 	p.Copy, warnings = project.Capture(project.Loading{
 		Usage: p.usage, Program: *w, Selected: selected, Base: o.Copy, KeepsBase: o.KeepsCopy, Began: began, ScriptBegan: scriptBegan,
-		Environment: inherited, HasSecret: func(text string) bool { return o.redactor.Hide(text) != text },
+		Environment: inherited, HasSecret: o.hasSecret,
 	})
 	p.AddWarnings(warnings...)
+	for _, f := range p.listDataFiles(false) { // a script builds its caches before the loading
+		if !scriptBegan.IsZero() && f.Modified > scriptBegan.UnixNano() {
+			p.Made = append(p.Made, checkpoints.WrittenFile{Name: w.NameFile(f.Path), Size: f.Size, Blocks: f.Blocks})
+		}
+	}
+	isStored := map[string]bool{} // and so an input, which someone has edited meanwhile
+	for name := range p.Copy.Roles {
+		isStored[w.NameFile(name)] = true
+	}
+	p.Made = slices.DeleteFunc(p.Made, func(f checkpoints.WrittenFile) bool { return isStored[f.Name] })
 }
 
 // AddWarnings adds the texts of some project.Warning to the notes.

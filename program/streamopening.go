@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
@@ -197,7 +198,7 @@ func (s *streamOpening) findRecorded(ctx context.Context, sample string) ([]int,
 	first, _, _ := strings.Cut(sample, " ")
 	_, digest, _ := strings.Cut(first, ":")
 	var found struct{ Listed []int }
-	err := s.call(ctx, pyproc.FindPartsRequest{Count: sampledExamples(first), Digest: digest}, &found)
+	err := s.call(ctx, pyproc.FindPartsRequest{Count: inputs.CountSampled(first), Digest: digest}, &found)
 	return found.Listed, err
 }
 

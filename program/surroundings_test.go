@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -92,7 +93,7 @@ func TestDataSample(t *testing.T) {
 	o.Advise, o.What.DataDigest = false, p.Fingerprint
 	w := &o.What.Program
 	w.Examples, w.Numerics, w.DataSample = p.Examples, p.Numerics(), p.DataSample
-	if sampledExamples(p.DataSample) != 300 {
+	if inputs.CountSampled(p.DataSample) != 300 {
 		t.Fatalf("sample %q; want all examples", p.DataSample)
 	}
 	noError(t, open(t, o).compare(t.Context(), &o.What))

@@ -44,6 +44,19 @@ func (d *dataFiles) readResumed(ctx context.Context, from checkpoints.Store, dir
 	return checkpoints.CompareDataFiles(recorded, present), nil
 }
 
+// renewResumed gives the files that the job has written their present content. Another store does
+// not learn who has changed them.
+func (d *dataFiles) renewResumed(isWritten func(path string) bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.resumed = slices.DeleteFunc(d.resumed, func(f checkpoints.DataFile) bool { return isWritten(f.Path) })
+	for _, f := range d.present {
+		if len(d.resumed) > 0 && isWritten(f.Path) {
+			d.resumed = append(d.resumed, f)
+		}
+	}
+}
+
 // recordOnce gives the job's store the files that the run began with, unless this worker has.
 func (d *dataFiles) recordOnce(ctx context.Context, store checkpoints.Store, run int) error {
 	d.mu.Lock()

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
@@ -16,11 +18,24 @@ import (
 // that its store has an earlier attempt. So rank 0 fails a job that would continue the checkpoint
 // of another one with changed files. It only notes all other changes.
 func (g *generation) checkResumedFiles(ctx context.Context, store checkpoints.Store, dir string, m *checkpoints.Manifest) error {
+	if !g.spec.What.HasProgram() {
+		return nil
+	}
+	p, url := &g.spec.What.Program, g.assign.ResumeUrl
+	// Without the list, its files count as changed.
+	written, _ := checkpoints.ReadWritten(ctx, store)
+	written = append(written, g.replica.source.Model().Written...)
+	names := written.ListNames()
+	defer g.replica.dataFiles.renewResumed(func(path string) bool { return slices.Contains(names, p.NameFile(path)) })
 	if g.rank != 0 {
 		_, _ = g.replica.dataFiles.readResumed(ctx, store, dir, g.runNumber()) // rank 0 reports
 		return nil
 	}
-	edited, warning, isCompared := g.listEditedFiles(ctx, store, dir, m)
+	var trained job.Spec
+	if text, err := checkpoints.ReadJob(ctx, store, dir, m); err == nil {
+		trained, _ = job.FromCanonical(text) // Go programs may store any JSON
+	}
+	edited, warning, isCompared := g.listEditedFiles(ctx, store, dir)
 	var uncompared []checkpoints.DataFile
 	if !isCompared {
 		uncompared = g.replica.source.Model().StoredDataFiles
@@ -29,14 +44,17 @@ func (g *generation) checkResumedFiles(ctx context.Context, store checkpoints.St
 	if err != nil && ctx.Err() == nil {
 		g.replica.note(fmt.Sprintf("a change of the program's data files would go unnoticed: %v", err))
 	}
-	p, url := &g.spec.What.Program, g.assign.ResumeUrl
 	found := append(project.ObjectToEdits(edited, url), checkpoints.ObjectToDataChanges(changes, p, project.AdviseOnEdits(url))...)
-	refusal := p.Waivers().Check(found...)
+	found = append(found, inputs.CompareSamples(trained.What.Program.DataSample, p.DataSample, project.WordForRun(url))...)
+	refusal := p.Waivers().Check(written.Excuse(found, &trained.What.Program, p, false)...)
 	isOfOtherJob := g.assign.Clearance != nil && !g.assign.Clearance.Stored // a local run has none
 	if refusal != nil && isOfOtherJob && g.assign.MayObject {
 		return &training.JobError{Err: refusal}
 	}
-	for _, note := range []string{warning, checkpoints.WarnOfDataChanges(changes)} {
+	if edited = slices.DeleteFunc(edited, func(name string) bool { return slices.Contains(names, name) }); len(edited) > 0 {
+		warning = project.WarnOfEdits(edited, trained.What.Program.Numerics, p.Numerics)
+	}
+	for _, note := range []string{warning, checkpoints.WarnOfDataChanges(written.DropChanges(changes, p))} {
 		if note != "" {
 			g.replica.warnOfFiles(note)
 		}
@@ -47,7 +65,7 @@ func (g *generation) checkResumedFiles(ctx context.Context, store checkpoints.St
 // listEditedFiles names the job's stored files that differ from those of the checkpoint in dir, and
 // returns a warning or "". isCompared says that both have stored files, which could be read.
 func (g *generation) listEditedFiles(
-	ctx context.Context, store checkpoints.Store, dir string, m *checkpoints.Manifest,
+	ctx context.Context, store checkpoints.Store, dir string,
 ) (edited []string, warning string, isCompared bool) {
 	own := project.DecodeRecord(g.assign.StoredFiles)
 	if own.Archive == "" {
@@ -60,13 +78,8 @@ func (g *generation) listEditedFiles(
 	}
 	before, errBefore := project.LoadCopy(ctx, store, project.NameCopy(recorded.Archive), recorded)
 	now, errNow := project.FetchCopy(ctx, g.agent.cfg.OpenStore, own)
-	text, errJob := checkpoints.ReadJob(ctx, store, dir, m)
-	if err := cmp.Or(errBefore, errNow, errJob); err != nil {
+	if err := cmp.Or(errBefore, errNow); err != nil {
 		return nil, fmt.Sprintf("the job's files cannot be compared with %s, which its checkpoint was trained with: %v", recorded.Archive, err), false
 	}
-	trained, _ := job.FromCanonical(text) // Go programs may store any JSON
-	if edited = before.ListEdited(now); len(edited) > 0 {
-		warning = project.WarnOfEdits(edited, trained.What.Program.Numerics, g.spec.What.Program.Numerics)
-	}
-	return edited, warning, true
+	return before.ListEdited(now), "", true
 }

@@ -37,7 +37,7 @@ const (
 // agreement is what a replica knows about the spot checks of its job.
 type agreement struct {
 	ofState   atomic.Int64    // the last step about which the state's workers have agreed; 0: none
-	step      ringleader.Step // the last one about which this replica has agreed with others; 0: none
+	step      ringleader.Step // the last one about which this replica has agreed; 0: none
 	witnesses int64           // the size of the gang in that step
 	checks    int64           // that the gang has passed since it has loaded the state
 	// how.verify has found a difference so often in that step, without a majority

@@ -106,7 +106,7 @@ func (st Starter) OpenAtStart(ctx context.Context, spec *job.Spec, r StartReques
 	start, err = st.blameHostAtStart(ctx, start, err, spec.What, DescribeProgram(m), s)
 	if err == nil {
 		var warnings []string
-		warnings, err = st.compareWithStart(ctx, spec.What, DescribeProgram(m), start, s)
+		warnings, err = st.compareWithStart(ctx, &spec.What, DescribeProgram(m), start, s)
 		start.Warnings = append(start.Warnings, warnings...)
 	}
 	return m, start, st.offerStoredCode(ctx, err, spec.What, s)
@@ -114,15 +114,15 @@ func (st Starter) OpenAtStart(ctx context.Context, spec *job.Spec, r StartReques
 
 // compareWithStart compares an opened job with the checkpoint at which it starts, and returns
 // warnings or objections. opened is nil unless the job has a program.
-func (st Starter) compareWithStart(ctx context.Context, w job.What, opened *program.Description, start Start, s *survey) (warnings []string, err error) {
-	if err := checkFirstEpoch(w, start); err != nil {
+func (st Starter) compareWithStart(ctx context.Context, w *job.What, opened *program.Description, start Start, s *survey) (warnings []string, err error) {
+	if err := checkFirstEpoch(*w, start); err != nil {
 		return nil, err
 	}
 	switch {
 	case start.URL == "":
 		return w.Program.Waivers().NoteUnneeded(nil, objection.File), nil
 	case s.Fork && !start.Continues:
-		warnings, err = st.checkFork(ctx, w, start.URL)
+		warnings, err = st.checkFork(ctx, *w, start.URL)
 	case opened != nil:
 		warnings, err = st.checkContinuation(ctx, w, opened, start, s.Store)
 	}

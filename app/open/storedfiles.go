@@ -49,6 +49,13 @@ func (s Stores) ReadCopy(ctx context.Context, c *Checkpoint) (files *project.Cop
 	if record.Archive != "" {
 		files, err = project.LoadCopy(ctx, store, project.NameCopy(record.Archive), record)
 	}
+	if files != nil {
+		var written checkpoints.Written
+		if written, err = checkpoints.ReadWritten(ctx, store); errors.Is(err, checkpoints.ErrDenied) {
+			err = nil // a reader of checkpoints may lack the right to list them
+		}
+		files.Written = written.ListNames()
+	}
 	if err == nil || errors.Is(err, checkpoints.ErrUnavailable) {
 		return files, nil, WithStoreCode(err)
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -176,6 +178,9 @@ func (r *Report) Print(w io.Writer) error {
 			fmt.Fprintf(w, "compared      %s between workers\n", e.Detail.Result)
 			break
 		}
+	}
+	if spec, err := job.FromCanonical(r.job.GetSpec()); err == nil && spec.What.Program.DataSample != "" {
+		fmt.Fprintf(w, "inputs        %s\n", inputs.Summarize(&spec.What.Program))
 	}
 	fmt.Fprintf(w, "state digest  %s\ncheckpoint    %s\n", r.StateDigest, r.Checkpoint)
 	if r.page != "" {

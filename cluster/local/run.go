@@ -64,6 +64,9 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	if err := p.Opener.Stores.StoreParts(ctx, p.Job, p.Program); err != nil {
 		return r.report, err
 	}
+	if err := p.Opener.Stores.RecordMade(ctx, p.Job.How.Store, p.Program); err != nil {
+		return r.report, err
+	}
 	submission, err := cluster.NewSubmission(ctx, p.Opener.Stores, p.Job, p.Resumed)
 	if err != nil {
 		return r.report, err
@@ -249,7 +252,7 @@ func (r *run) followJob(ctx context.Context) error {
 				return fmt.Errorf("%s; %w", r.job.Reason, errPaused)
 			}
 			if cannotSucceed(r.job) {
-				return fmt.Errorf("job %s: %s", r.job.Id, divergence.AddAdvice(r.job.Reason, r.job.Spec, r.plan.Dir))
+				return exitcode.WithReason(r.job.Reason, fmt.Errorf("job %s: %s", r.job.Id, divergence.AddAdvice(r.job.Reason, r.job.Spec, r.plan.Dir)))
 			}
 			err = r.restartNeededWorkers()
 		case m := <-r.cluster.messages:

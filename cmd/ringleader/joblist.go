@@ -19,6 +19,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 	"github.com/ringleader-dev/ringleader/job/sweep"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -166,6 +167,12 @@ func printJob(w io.Writer, j api.Job) error {
 		j.ID, j.Key, j.Name, j.Owner, j.State, j.Reason, j.JobDigest, formatStep(j, " of "), j.Store())
 	if spec, err := job.FromCanonical(j.Spec); err == nil && spec.What.Start.From != "" {
 		fmt.Fprintf(t, "started from\t%s\n", printable.Escape(spec.What.Start.From))
+	}
+	if spec, err := job.FromCanonical(j.Spec); err == nil && spec.What.Program.DataSample != "" {
+		fmt.Fprintf(t, "inputs\t%s\n", inputs.Summarize(&spec.What.Program))
+	}
+	if j.DeviceHours > 0 {
+		fmt.Fprintf(t, "device hours\t%.4f\n", j.DeviceHours)
 	}
 	if j.StoredFiles > 0 {
 		fmt.Fprintf(t, "stored files\t%d\n", j.StoredFiles)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
@@ -139,7 +141,10 @@ func printEnd(ctx context.Context, w io.Writer, cl *client.Client, j *rpcpb.JobI
 func judgeJob(j *rpcpb.JobInfo, id string) error {
 	switch j.GetState() {
 	case rpcpb.JobState_JOB_STATE_FAILED:
-		return fmt.Errorf("job %s failed: %s", id, divergence.AddAdvice(j.Reason, j.Spec, j.Id))
+		if raised := objection.Decode(j.GetReasonDetail().GetObjections()); raised != nil && !strings.Contains(j.Reason, raised.Error()) {
+			return fmt.Errorf("job %s failed: %w", id, raised) // its reason has been cut off
+		}
+		return exitcode.WithReason(j.Reason, fmt.Errorf("job %s failed: %s", id, divergence.AddAdvice(j.Reason, j.Spec, j.Id)))
 	case rpcpb.JobState_JOB_STATE_CANCELLED:
 		return fmt.Errorf("job %s was cancelled at step %s", id, formatStep(api.DescribeJob(j), " of "))
 	}

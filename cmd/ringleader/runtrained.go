@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/app/open"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/runname"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/job/jobview"
+	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/program"
 )
 
@@ -85,6 +88,14 @@ func (r *runFlags) checkTrained(ctx context.Context, derived program.Derived, c 
 		err := fmt.Errorf("--resume %s: it was trained as another job%s; "+
 			"want the arguments, the trainer and the data as they were, or --fork and another --dir", l.Names.ResumeName, jobview.Format(changes))
 		return exitcode.With(exitcode.Input, opener.Stores.BlameHost(ctx, err, now, open.DescribeProgram(m), c.URL))
+	}
+	if opened := open.DescribeProgram(m); now.Program.DataSample != "" {
+		found := opened.CompareInputs(&was.Program, project.WordForRun(c.URL))
+		// Files get the notes below, since the script may have written them after its training.
+		found = slices.DeleteFunc(found, func(o objection.Objection) bool { return objection.File.Covers(o.Name) })
+		if err := now.Program.Waivers().Check(found...); err != nil {
+			return fmt.Errorf("--resume %s: %w", l.Names.ResumeName, err)
+		}
 	}
 	fmt.Fprintf(warn, "note: training is complete, and the script goes on with the model of %s\n", printable.Escape(c.URL))
 	if edits != "" {

@@ -38,6 +38,14 @@ func With(code int, err error) error {
 	return &codedError{code, err}
 }
 
+// WithReason attaches Input to the error of a job that objections have ended.
+func WithReason(reason string, err error) error {
+	if objection.IsInReason(reason) {
+		return With(Input, err)
+	}
+	return err
+}
+
 // WithStatus attaches the exit code that fits the gRPC status of a coordinator's answer: Input for
 // a refused request, Unreachable if no coordinator answered.
 func WithStatus(err error) error {

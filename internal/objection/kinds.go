@@ -16,8 +16,10 @@ type Kind string
 const (
 	// File: a file has other content than the one that the run was trained with.
 	File Kind = "file:NAME"
-	// Variable: a worker lacks an environment variable that the program had at its submission.
+	// Variable: the program reads another value in an environment variable than at its submission.
 	Variable Kind = "variable:NAME"
+	// Array: the data set holds other values in an array than it did.
+	Array Kind = "array:NAME"
 	// Disagreement: two workers compute different gradients for the same examples.
 	Disagreement Kind = "worker-disagreement"
 	// UnconfirmedSteps: a checkpoint has steps of workers that have then disagreed.
@@ -56,12 +58,14 @@ const (
 
 // Objections to a program that its training may be the first to show.
 const (
-	EarlyChange    Kind = "early-change"
-	HookStructure  Kind = "hook-structure"
-	HookCheckpoint Kind = "hook-checkpoint"
-	SummedTotal    Kind = "summed-total"
-	UnmergedMetric Kind = "metric:NAME"
-	LostOutputs    Kind = "lost-outputs"
+	EarlyChange       Kind = "early-change"
+	HookStructure     Kind = "hook-structure"
+	HookCheckpoint    Kind = "hook-checkpoint"
+	SummedTotal       Kind = "summed-total"
+	GatheredCopies    Kind = "gathered-copies"
+	CopiedEnvironment Kind = "copied-environment"
+	UnmergedMetric    Kind = "metric:NAME"
+	LostOutputs       Kind = "lost-outputs"
 )
 
 // Objections to data.
@@ -101,13 +105,13 @@ const (
 // kinds has every Kind, including those that only Python raises. Never remove one: a stored job
 // that waives it would get another digest.
 var kinds = []Kind{
-	File, Variable, Disagreement, UnconfirmedSteps, ForkEpochs, RepeatedRows, OtherHost, OtherImport, PartialModel, ExposedBackup,
+	File, Variable, Array, Disagreement, UnconfirmedSteps, ForkEpochs, RepeatedRows, OtherHost, OtherImport, PartialModel, ExposedBackup,
 
 	UnequalShares, FailedRequests, LostRows, SplitUsers,
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints, OuterAutocast,
-	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, UnmergedMetric, LostOutputs,
+	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, GatheredCopies, CopiedEnvironment, UnmergedMetric, LostOutputs,
 
 	LateImpressions, EarlyActions, FewUsers, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
 }

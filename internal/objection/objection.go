@@ -15,6 +15,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -56,6 +57,13 @@ func List(err error) []Objection {
 	}
 	return nil
 }
+
+// inText matches the beginning of what Error.Error returns.
+var inText = regexp.MustCompile(`(^|[:;] )objection [a-z]+[-:]`)
+
+// IsInReason tells whether objections have ended a job. A worker's refusal reaches the job's reason
+// only as a text.
+func IsInReason(reason string) bool { return inText.MatchString(reason) }
 
 // maxEncoded bounds the result of Encode, which coordinators keep in their log.
 const maxEncoded = 32 << 10

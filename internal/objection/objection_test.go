@@ -18,8 +18,8 @@ func TestOneErrorListsAllObjections(t *testing.T) {
 	const listed = "objection file:settings.json: it has changed; use a new --dir. " +
 		"objection file:my labels.npy: it is longer; restore it. To go on anyway: "
 	for line, waivers := range map[string]Waivers{
-		`what.program.waive: [precision, file:settings.json, "file:my labels.npy"]`: OfJob([]string{"precision"}),
-		`--waive file:settings.json --waive 'file:my labels.npy'`:                   {},
+		`--set 'what.program.waive=[precision, file:settings.json, "file:my labels.npy"]'`: OfJob([]string{"precision"}),
+		`--waive file:settings.json --waive 'file:my labels.npy'`:                          {},
 	} {
 		err := waivers.Check(settings, labels, settings)
 		if err == nil || err.Error() != listed+line {

@@ -107,8 +107,8 @@ func (w Waivers) nameOption() string {
 // plainInYAML matches the names that need no quotes in a list of YAML.
 var plainInYAML = regexp.MustCompile(`^\w([\w./:-]*\w)?$`)
 
-// String returns the waivers as the user writes them: as a line of a job file, as flags, or as
-// parameters of a URL.
+// String returns the waivers as the user writes them: as flags for a shell, or as parameters of a
+// URL.
 func (w Waivers) String() string {
 	if w.isOfQuery {
 		return "add " + url.Values{queryName: w.names}.Encode() + " to the query"
@@ -125,7 +125,7 @@ func (w Waivers) String() string {
 		}
 	}
 	if w.isOfJob {
-		return fmt.Sprintf("%s: [%s]", jobField, strings.Join(words, ", "))
+		words = []string{"--set", fmt.Sprintf("%s=[%s]", jobField, strings.Join(words, ", "))}
 	}
 	return printable.Command(words)
 }

@@ -11,9 +11,20 @@ import (
 // a.csv=81 b.csv=93". The names are the ends of paths or URLs, with escapes. They only serve
 // messages, and may have secrets.
 
-// KeepHashes returns a data sample without its names.
+// KeepHashes returns only the hashes of the examples in a data sample.
 func KeepHashes(sample string) string {
 	return strings.Join(slices.DeleteFunc(strings.Fields(sample), func(field string) bool { return strings.Contains(field, "=") }), " ")
+}
+
+// inputField matches a field of package job/inputs. Its name is no path.
+var inputField = regexp.MustCompile(`^[$*!#][\w.\[\]]+=[0-9a-z,]+$`)
+
+// IsInputField tells whether a field of a data sample is one of package job/inputs.
+func IsInputField(field string) bool { return inputField.MatchString(field) }
+
+func dropNames(sample string) string {
+	isName := func(field string) bool { return strings.Contains(field, "=") && !IsInputField(field) }
+	return strings.Join(slices.DeleteFunc(strings.Fields(sample), isName), " ")
 }
 
 // sampleField matches what.program.data_sample in the canonical form of a job. A field of that name
@@ -25,7 +36,7 @@ var sampleField = regexp.MustCompile(`([{,]"data_sample":")(\d+:[0-9a-f]+ [^"]*)
 func DropPartNames(spec []byte) []byte {
 	return sampleField.ReplaceAllFunc(spec, func(found []byte) []byte {
 		parts := sampleField.FindSubmatch(found)
-		return []byte(string(parts[1]) + KeepHashes(string(parts[2])))
+		return []byte(string(parts[1]) + dropNames(string(parts[2])))
 	})
 }
 
@@ -34,8 +45,8 @@ func DropPartNames(spec []byte) []byte {
 // versions accept a sample that is the beginning of their own, and no other. r may be nil.
 func (r *Redactor) HideInSample(sample string) string {
 	for field := range strings.FieldsSeq(sample) {
-		if at := strings.LastIndexByte(field, '='); at >= 0 && slices.ContainsFunc(strings.Split(field[:at], ","), r.mayHaveSecret) {
-			return KeepHashes(sample)
+		if at := strings.LastIndexByte(field, '='); at >= 0 && !IsInputField(field) && slices.ContainsFunc(strings.Split(field[:at], ","), r.mayHaveSecret) {
+			return dropNames(sample)
 		}
 	}
 	return sample

@@ -84,6 +84,8 @@ type Package struct {
 type Copy struct {
 	Index
 	Record job.StoredFiles
+	// Written names the files that the run of the copy has written, if its reader has looked.
+	Written []string
 
 	files     map[string]file // by absolute path
 	untracked []string        // the stored files that git does not track, if they come from a clone

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 )
 
 // Warnings about a job's files begin with these words.
@@ -49,7 +50,15 @@ func ObjectToEdits(edited []string, run string) (found []objection.Objection) {
 // AdviseOnEdits returns the remedy for a file that has changed since a run was trained.
 func AdviseOnEdits(run string) string {
 	return fmt.Sprintf("to train with today's from the start, use a new --dir or --key and --from-scratch; "+
-		"to go on with it, use a new one and `--resume %s --fork`", run)
+		"to go on with it, use a new one and `--resume %s --fork`; pass a credential that gets renewed through how.secrets", run)
+}
+
+// WordForRun returns the wording of a comparison with the inputs that a run was trained with.
+func WordForRun(run string) inputs.Wording {
+	return inputs.Wording{
+		Than: "the run was trained with", OfData: AdviseOnEdits(run),
+		OfValues: "to continue the run, set it as it was; to train with today's value, use a new --dir or --key and --from-scratch",
+	}
 }
 
 // WarnOfEdits returns the warning for a run that continues with edited files, because its job
@@ -212,6 +221,14 @@ func (c *Copy) listMade() map[string]bool {
 		made[name] = true
 	}
 	return made
+}
+
+// ListWritten names the files that the program has made, and those of Written. c may be nil.
+func (c *Copy) ListWritten() []string {
+	if c == nil {
+		return nil
+	}
+	return append(c.shortenNames(slices.Sorted(maps.Keys(c.listMade()))), c.Written...)
 }
 
 // ListEditedOnDisk names the files that are different or missing for the program at a path.

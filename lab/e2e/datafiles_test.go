@@ -68,7 +68,7 @@ func (p labelledProgram) downloadAgain() {
 func (p labelledProgram) checkObjection(command []string, flags ...string) (waiver string) {
 	p.Helper()
 	_, stderr, err := runProgram(p.T, append(command, flags...)...)
-	line := regexp.MustCompile(`what\.program\.waive: (\[file:\S*labels\.txt\])`).FindStringSubmatch(stderr)
+	line := regexp.MustCompile(`what\.program\.waive=(\[file:\S*labels\.txt\])`).FindStringSubmatch(stderr)
 	if err == nil || line == nil {
 		p.Fatalf("%s %v: %v; want an objection to the labels alone\n%s", command[0], flags, err, stderr)
 	}

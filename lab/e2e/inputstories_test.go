@@ -30,14 +30,16 @@ var (
 
 // storyFile is an input or a cache of testdata/story.py.
 type storyFile struct {
-	Name    string
-	Git     string // tracked, untracked or ignored
-	Place   string // how the program names it: beside itself, relative, or absolute from there
-	Missing string // what the program does without it: nothing (it fails), skipped or fetched
-	Writer  string // python, native or child
-	Rule    string // of a cache: time or existence
-	Rereads bool   // an input in each step, or a cache after writing it
-	Cache   *storyFile
+	Name      string
+	Git       string // tracked, untracked or ignored
+	Place     string // how the program names it: beside itself, relative, or absolute from there
+	Missing   string // what the program does without it: nothing (it fails), skipped or fetched
+	Writer    string // python, native or child
+	Reader    string // python or native
+	HoldsTime bool   // so the program never writes the same bytes twice
+	Rule      string // of a cache: time or existence
+	Rereads   bool   // an input in each step, or a cache after writing it
+	Cache     *storyFile
 }
 
 // story is a researcher who submits jobs for two days, and edits her folder at any time. Her twin
@@ -47,6 +49,9 @@ type story struct {
 	random *rand.Rand
 	Files  []*storyFile
 	Logs   bool
+	Result *storyFile // that evaluate rewrites, and the loading prints; may be nil
+	// isCalm says that she changes nothing. Only her caches get lost.
+	isCalm bool
 
 	folder, twins string
 	machines      []string // the working directories of workers
@@ -54,11 +59,14 @@ type story struct {
 	cluster       *daemons // nil before the first submission
 	client        *member
 	jobs, edits   int
+	isOutOfSight  bool // her folder, for the present job
+	hasOtherRate  bool // the present run has met another STORY_RATE than it began with
 }
 
 // TestInputStories checks the two rules of docs/guides/trainer/files.md. A job trains what plain
 // Python would have at its submission, or names an unstored input that really differs. And no job
-// changes what a later run computes in the user's folder.
+// changes what a later run computes in the user's folder. In every third story she changes nothing,
+// and gets no objection through any kills, replacements and repeats.
 func TestInputStories(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -82,13 +90,14 @@ func (s *story) hasChance(oneIn int) bool { return s.random.IntN(oneIn) == 0 }
 func drawStory(t *testing.T, seed int) *story {
 	s := &story{T: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), folder: t.TempDir() + "/study", twins: t.TempDir()}
 	s.machines, s.Logs = []string{t.TempDir(), t.TempDir()}, s.hasChance(3)
+	s.isCalm = seed%3 == 0
 	s.variables = []string{"XDG_CACHE_HOME=" + t.TempDir()}
 	noError(t, os.Mkdir(s.folder, 0o755))
 	kinds := pickOne(s, []string{"tracked"}, []string{"tracked", "untracked", "ignored"})
 	draw := func(name string) *storyFile {
-		return &storyFile{Name: name, Place: pickOne(s, "beside", "relative", "absolute"), Writer: pickOne(s, "python", "native", "child")}
+		return &storyFile{Name: name, Place: pickOne(s, "beside", "relative", "absolute"), Writer: pickOne(s, "python", "native", "child"), Reader: "python"}
 	}
-	tracked, ignored := "train.py helper.py", "*.cache"
+	tracked, ignored := "train.py helper.py", "*.cache\n*.result"
 	for i := range 1 + s.random.IntN(3) {
 		f := draw(fmt.Sprintf("input%d.txt", i))
 		switch f.Git = pickOne(s, kinds...); f.Git {
@@ -101,15 +110,25 @@ func drawStory(t *testing.T, seed int) *story {
 		if s.hasChance(2) {
 			f.Cache = draw(fmt.Sprintf("input%d.cache", i))
 			f.Cache.Rule, f.Cache.Rereads = pickOne(s, "time", "time", "existence"), s.hasChance(2)
+			f.Cache.HoldsTime = s.hasChance(2)
+		} else if f.Git != "tracked" && s.hasChance(2) {
+			f.Reader = "native"
+		}
+		if s.isCalm { // every machine must find what she has not stored
+			f.Place = "beside"
 		}
 		f.Rereads = f.Git == "tracked" && f.Cache == nil && s.hasChance(2)
 		s.Files = append(s.Files, f)
 		s.saveFile(f.Name, "1")
 	}
-	if len(kinds) > 1 && s.hasChance(4) {
+	if s.hasChance(2) {
+		s.Result = draw("")
+		s.Result.Place, s.Result.HoldsTime = "beside", true
+	}
+	if len(kinds) > 1 && s.hasChance(2) {
 		s.variables = append(s.variables, "STORY_RATE=3")
 	}
-	described, err := json.Marshal(map[string]any{"Files": s.Files, "Logs": s.Logs})
+	described, err := json.Marshal(map[string]any{"Files": s.Files, "Logs": s.Logs, "Result": s.Result})
 	noError(t, err)
 	t.Logf("the program has %s; the shell has %q", described, s.variables[1:])
 	s.saveFile("train.py", strings.Replace(readFile(t, "testdata/story.py"), `"""{}"""`, `"""`+string(described)+`"""`, 1))
@@ -117,7 +136,7 @@ func drawStory(t *testing.T, seed int) *story {
 	s.saveFile(".gitignore", ignored)
 	s.saveFile("job.yaml", fmt.Sprintf(`what: {program: {file: train.py, config: {shift: 0}}, steps: 6, shards: 2, examples_per_shard: 2,
   optimizer: {name: sgd, lr: 1, momentum: 0, weight_decay: 0, schedule: constant, warmup: 0, clip: 0}}
-how: {python: %s, checkpoint: {every: 2}, deadlines: {hang: 2m, assemble: 2m, holder: 100ms}}`, pythontest.NumPy(t)))
+how: {python: %s, checkpoint: {every: 2}, evaluate: {every: 2}, deadlines: {hang: 2m, assemble: 2m, holder: 100ms}}`, pythontest.NumPy(t)))
 	(&study{T: t, root: s.folder}).runShell("git init -q && git add " + tracked)
 	return s
 }
@@ -130,7 +149,21 @@ func (s *story) saveFile(name, text string) {
 	}
 }
 
+// loseCaches removes each cache in her folder with a chance.
+func (s *story) loseCaches(oneIn int) {
+	for _, f := range s.Files {
+		if f.Cache != nil && s.hasChance(oneIn) {
+			s.Logf("%s is lost", f.Cache.Name)
+			noError(s.T, os.RemoveAll(filepath.Join(s.folder, f.Cache.Name)))
+		}
+	}
+}
+
 func (s *story) editFiles() {
+	if s.isCalm {
+		s.loseCaches(2)
+		return
+	}
 	s.edits++
 	for _, f := range s.Files {
 		if s.hasChance(2) {
@@ -173,7 +206,8 @@ func (s *story) judgeFolder() (v verdict) {
 	s.Helper()
 	v.snapshot = s.TempDir() + "/snapshot"
 	s.mustRunIn("/", "cp", "-a", s.folder, v.snapshot)
-	own, twins := s.mustRunIn(v.snapshot, pythontest.NumPy(s.T), "train.py"), s.mustRunIn(s.twins, pythontest.NumPy(s.T), "train.py")
+	plain := []string{"sh", "-c", `"$0" train.py 2>/dev/null`, pythontest.NumPy(s.T)}
+	own, twins := s.mustRunIn(v.snapshot, plain...), s.mustRunIn(s.twins, plain...)
 	if own != twins {
 		s.Fatalf("a job has changed her folder: plain Python computes %s there, and %s in her twin's", own, twins)
 	}
@@ -200,6 +234,9 @@ var storyInputs = regexp.MustCompile(`objection ([^;]*): the program|No such fil
 func (s *story) judgeRefusal(text string, v verdict, directory string) {
 	s.Helper()
 	s.Logf("the job is refused: %s", text)
+	if s.isCalm {
+		s.Fatal("she has changed nothing")
+	}
 	var names []string
 	for _, match := range storyInputs.FindAllStringSubmatch(text, -1) {
 		names = append(names, strings.Split(match[1]+match[2], ", ")...)
@@ -209,7 +246,8 @@ func (s *story) judgeRefusal(text string, v verdict, directory string) {
 	}
 	for _, name := range names {
 		name = filepath.Base(strings.TrimPrefix(name, "file:"))
-		if name != "variable:STORY_RATE" && !s.mayBeRefused(name, v, directory) {
+		isRate := name == "variable:STORY_RATE" && s.hasOtherRate
+		if !isRate && !s.mayBeRefused(name, v, directory) {
 			s.Fatalf("%s is no reason to refuse the job", name)
 		}
 	}
@@ -226,12 +264,26 @@ func (s *story) mayBeRefused(name string, v verdict, directory string) bool {
 		found, err := os.ReadFile(filepath.Join(folder, f.Name))
 		return err != nil || string(found) != readFile(s.T, filepath.Join(v.snapshot, f.Name))
 	}
+	if strings.HasSuffix(name, ".result") { // her folder may be out of sight
+		return differs(&storyFile{Name: name, Place: "beside"}) && s.isOutOfSight
+	}
 	return slices.ContainsFunc(s.Files, func(f *storyFile) bool {
 		if f.Git == "tracked" && (f.Cache == nil || f.Cache.Rule == "time") {
 			return false
 		}
-		return f.Name == name && differs(f) || f.Cache != nil && f.Cache.Name == name && differs(f.Cache)
+		isNamed := f.Name == name || f.Reader == "native" && name == "array:data.native"
+		return isNamed && differs(f) || f.Cache != nil && f.Cache.Name == name && differs(f.Cache)
 	})
+}
+
+// drawVariables returns those of a later shell or of a worker. She may have changed or lost one.
+func (s *story) drawVariables() []string {
+	variables := s.variables
+	if !s.isCalm {
+		variables = pickOne(s, s.variables, s.variables, s.variables[:1], append(s.variables[:1:1], "STORY_RATE=4"))
+	}
+	s.hasOtherRate = !slices.Equal(variables, s.variables)
+	return append(slices.Clip(variables), fmt.Sprint("SLURM_CPUS_PER_TASK=", s.random.IntN(9)))
 }
 
 // runLocally stops a run, and resumes it with its stored files after some edits.
@@ -240,10 +292,20 @@ func (s *story) runLocally() {
 	s.Logf("she stops a local run, and resumes it in %s", directory)
 	s.mustRunIn(s.folder, program, "local", "job.yaml", "--dir", run, "--lanes=1", "--stop-at=3", "--workers", pickOne(s, "1", "2"))
 	s.editFiles()
-	out, err := s.runIn(directory, program, "local", "--resume", run, "--dir", run, "--allow-programs", "--lanes=1", "--workers=1")
+	repeat := []string{program, "local", "job.yaml", "--dir", run, "--lanes=1", "--workers=1"}
+	if s.isCalm {
+		s.mustRunIn(s.folder, append(repeat, "--stop-at=5")...)
+		s.editFiles()
+	}
+	resume := []string{program, "local", "--resume", run, "--dir", run, "--allow-programs", "--lanes=1", "--workers=1"}
+	out, err := s.runIn(directory, slices.Concat([]string{"env", "-u", "STORY_RATE"}, s.drawVariables(), resume)...)
 	if err != nil {
 		s.judgeRefusal(strings.ReplaceAll(out, "the run was trained", "the program was trained"), v, directory)
 		return
+	}
+	for i := 0; s.isCalm && i < 2; i++ {
+		s.editFiles()
+		s.mustRunIn(s.folder, repeat...)
 	}
 	s.judgeWeights(run, v, 0)
 }
@@ -255,14 +317,20 @@ func (s *story) submitJobs() {
 		d, s.cluster = startForPrograms(s.T, "--raft-heartbeat=200ms")
 		s.client = d.newMember("ada", "", "--role=admin")
 	}
-	s.jobs++
+	if s.jobs++; s.isCalm { // a file that another job has written is an input
+		s.machines = []string{s.TempDir(), s.TempDir()}
+	}
 	key, machine := fmt.Sprint("day", s.jobs), pickOne(s, append(s.machines, s.folder)...)
 	submit, keys := append([]string{program, "job", "submit", "job.yaml", "--key", key}, s.client.flags...), []string{key}
 	directory := machine
 	if s.hasChance(4) {
 		submit, keys = append(submit, "--sweep=what.program.config.shift=0,1"), []string{key + ":shift=0", key + ":shift=1"}
+		if s.isCalm {
+			s.loseCaches(1)
+		}
 	}
-	isOutOfSight := machine != s.folder && s.hasChance(3)
+	isOutOfSight := machine != s.folder && !s.isCalm && s.hasChance(3)
+	s.isOutOfSight = isOutOfSight
 	if !isOutOfSight && s.hasChance(5) {
 		submit, directory = append(submit, "--set=what.program.directory=."), s.folder
 	}
@@ -274,8 +342,8 @@ func (s *story) submitJobs() {
 		noError(s.T, os.Rename(s.folder, s.folder+"-away"))
 		defer func() { noError(s.T, os.Rename(s.folder+"-away", s.folder)) }()
 	}
-	variables := pickOne(s, s.variables, s.variables[:1])
-	if !isOutOfSight && len(keys) == 1 && s.hasChance(3) {
+	variables := s.drawVariables()
+	if !isOutOfSight && len(keys) == 1 && (s.isCalm || s.hasChance(3)) {
 		s.killInStep(machine, variables, key)
 		s.editFiles()
 	}
@@ -291,6 +359,10 @@ func (s *story) submitJobs() {
 	}
 	noError(s.T, worker.cmd.Process.Kill())
 	<-worker.done
+	if s.isCalm {
+		s.editFiles()
+		s.mustRunIn(s.folder, submit...)
+	}
 }
 
 func (s *story) startWorker(machine string, variables []string) *daemon {

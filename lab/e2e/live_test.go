@@ -65,7 +65,7 @@ func newStepGate(t *testing.T, step int) stepGate {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	noError(t, err)
 	t.Cleanup(func() { listener.Close() })
-	t.Setenv("HALT", fmt.Sprintf("gradient %d:%d", step, listener.Addr().(*net.TCPAddr).Port))
+	t.Setenv("CI_HALT", fmt.Sprintf("gradient %d:%d", step, listener.Addr().(*net.TCPAddr).Port))
 	return stepGate{t, listener}
 }
 

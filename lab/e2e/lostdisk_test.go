@@ -58,7 +58,7 @@ func TestKilledWithLostDisks(t *testing.T) {
 			_, want := runLocal(t, file, c.flags...)
 			args, stored := append(c.flags, "--lanes=1", "--set=how.store=s3://bucket/"+name), c.first
 			for _, next := range []int{4, 8, 12} {
-				t.Setenv("HALT", haltAt(t, next+2))
+				t.Setenv("CI_HALT", haltAt(t, next+2))
 				run := startLocal(t, file, args...)
 				if line := run.nextLine("started at step"); !strings.Contains(line, fmt.Sprintf("started at step %d ", stored)) {
 					t.Errorf("%s; want step %d", line, stored)
@@ -68,7 +68,7 @@ func TestKilledWithLostDisks(t *testing.T) {
 				run.waitExit()
 				stored = next
 			}
-			t.Setenv("HALT", "")
+			t.Setenv("CI_HALT", "")
 			_, got := runLocal(t, file, args...)
 			if got.StateDigest != want.StateDigest || got.FinalLoss != want.FinalLoss || got.Generations[0].FirstStep != 12 {
 				t.Errorf("%+v; want a start at step 12, and the result of %+v", got, want)
@@ -179,10 +179,10 @@ func TestTwoAttemptsAtOnce(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	noError(t, err)
 	defer listener.Close()
-	t.Setenv("HALT", fmt.Sprint("gradient 6:", listener.Addr().(*net.TCPAddr).Port))
+	t.Setenv("CI_HALT", fmt.Sprint("gradient 6:", listener.Addr().(*net.TCPAddr).Port))
 	first := startLocal(t, file, "--set=how.store="+store)
 	first.nextLine("checkpoint at step 4 committed")
-	t.Setenv("HALT", "")
+	t.Setenv("CI_HALT", "")
 	wantStart(t, 4, "continues", file, "--set=how.store="+store)
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {

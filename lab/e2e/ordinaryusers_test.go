@@ -158,7 +158,7 @@ class Level(torch.nn.Module):
 `+c.script), 0o644))
 		derive := []string{"job", "init", script, "--from-trainer", "--nproc=2", "--set=how.python=" + pythontest.Torch(t)}
 		_, said, err := runProgram(t, slices.Concat(derive, []string{"--set=what.program.waive=[" + c.given + "]"})...)
-		if line := "To go on anyway: what.program.waive: [" + c.want + "]"; err == nil || !strings.Contains(said, line) {
+		if line := "To go on anyway: --set 'what.program.waive=[" + c.want + "]'"; err == nil || !strings.Contains(said, line) {
 			t.Fatalf("%v; want %q in:\n%s", err, line, said)
 		}
 		mustRun(t, append(derive, "--set=what.program.waive=["+c.want+"]")...)

@@ -60,7 +60,7 @@ func TestProgramsOptimizerIsTheDefault(t *testing.T) {
 	// A run that has begun with the built-in optimizer keeps it, and needs a waiver.
 	train = writeDescent(t, ownOptimizer)
 	named, waiver := []string{"--set", "what.optimizer.name=adamw"}, []string{"--set", "what.program.waive=[unused-optimizer]"}
-	expectFailure(t, exitcode.Input, "what.program.waive: [unused-optimizer]", slices.Concat(train, named)...)
+	expectFailure(t, exitcode.Input, "what.program.waive=[unused-optimizer]", slices.Concat(train, named)...)
 	expectSuccess(t, "", slices.Concat(train, named, waiver, []string{"--stop-at", "2"})...)
 	expectFailure(t, exitcode.Input, "objection unused-optimizer", train...)
 	expectSuccess(t, "last -0.00", slices.Concat(train, waiver)...)
@@ -137,7 +137,7 @@ print(f"level {net.level.item():.4f}")
 `), 0o644))
 	r := newScriptRun(t, pythontest.Torch(t))
 	_, said, err := runProgram(t, append(r.flags, script)...)
-	if err == nil || !containsAll(said, []string{"what.program.waive: [hook-checkpoint]", "the state at step 2 is kept"}) {
+	if err == nil || !containsAll(said, []string{"what.program.waive=[hook-checkpoint]", "the state at step 2 is kept"}) {
 		t.Fatalf("%v\n%s", err, said)
 	}
 	expectSuccess(t, "level "+levelAfter(6), append(r.flags, "--set", "what.program.waive=[hook-checkpoint]", script)...)

@@ -41,7 +41,7 @@ func TestSchedulerRepeatsACommand(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		noError(t, err)
-		local := (&daemons{T: t}).startDaemon([]string{fmt.Sprint("HALT=gradient 7:", listener.Addr().(*net.TCPAddr).Port)}, args...)
+		local := (&daemons{T: t}).startDaemon([]string{fmt.Sprint("CI_HALT=gradient 7:", listener.Addr().(*net.TCPAddr).Port)}, args...)
 		go func() { <-local.done; listener.Close() }()
 		conn, err := listener.Accept()
 		noError(t, err)

@@ -384,7 +384,7 @@ func TestScriptWithGatheringGetsAnObjection(t *testing.T) {
 	needAllScripts(t)
 	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
 	_, said, err := runProgram(t, append(r.flags, "testdata/gathering_script.py", "lightning")...)
-	wanted := []string{"gathering_script.py line 19, and the gradient depends on that", "what.program.waive: [gathered-loss]"}
+	wanted := []string{"gathering_script.py line 19, and the gradient depends on that", "what.program.waive=[gathered-loss]"}
 	if exitCode(err) != exitcode.Input || !containsAll(said, wanted) || strings.Contains(said, "asks torch.distributed") {
 		t.Errorf("%v, expected %q, and no other note about the call:\n%s", err, wanted, said)
 	}

@@ -22,14 +22,14 @@ import (
 // lab/e2e/fates has the whole table of phases and events, on fake time. Here each phase meets a
 // signal once, with real programs.
 
-// halting waits at the point that $HALT names, until the test closes the connection. Its metric is
-// best from step 6 on, with a value that float32 cannot hold.
+// halting waits at the point that $CI_HALT names, until the test closes the connection. Its metric
+// is best from step 6 on, with a value that float32 cannot hold.
 const halting = `
 import os, socket
 import numpy as np
 
 def halt(point):
-    where, _, port = os.environ.get("HALT", "").rpartition(":")
+    where, _, port = os.environ.get("CI_HALT", "").rpartition(":")
     if point == where and "RINGLEADER_JOB_ID" in os.environ:
         connection = socket.create_connection(("127.0.0.1", int(port)))
         if point.startswith("data"):
@@ -41,7 +41,7 @@ class Rows:
         return 66
 
     def __getitem__(self, i):
-        if os.path.exists(os.environ.get("BEGUN", "")):  # the preflight reads examples too
+        if os.path.exists(os.environ.get("CI_BEGUN", "")):  # the preflight reads examples too
             halt(f"data {i // 6}")
         return np.float32([i % 5])
 
@@ -53,8 +53,8 @@ def init(config):
     return {"w": np.zeros(1, np.float32)}
 
 def gradient(params, batch, step):
-    if step == 5 and "BEGUN" in os.environ:
-        open(os.environ["BEGUN"], "w").close()
+    if step == 5 and "CI_BEGUN" in os.environ:
+        open(os.environ["CI_BEGUN"], "w").close()
     halt(f"gradient {step}")
     return -(batch @ params["w"]).sum(), {"w": -batch.sum(0)}
 
@@ -140,7 +140,7 @@ func TestSignalInEachPhase(t *testing.T) {
 			defer listener.Close()
 			run := filepath.Join(t.TempDir(), "run")
 			cmd := exec.Command(program, append([]string{"local", c.file, inOrder, "--dir", run, "--lanes=1"}, strings.Fields(c.flags)...)...)
-			cmd.Env = append(os.Environ(), "BEGUN="+run+".begun", fmt.Sprintf("HALT=%s:%d", c.point, listener.Addr().(*net.TCPAddr).Port))
+			cmd.Env = append(os.Environ(), "CI_BEGUN="+run+".begun", fmt.Sprintf("CI_HALT=%s:%d", c.point, listener.Addr().(*net.TCPAddr).Port))
 			local := (&daemons{T: t}).startCommand(cmd)
 			go func() { <-local.done; listener.Close() }()
 			conn, err := listener.Accept()

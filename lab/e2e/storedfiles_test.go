@@ -20,12 +20,12 @@ import (
 )
 
 // studyProgram uses each of studyTree. No first gradient shows an edit of its configuration. A
-// worker waits for the test at the point that $HOLD names.
+// worker waits for the test at the point that $CI_HOLD names.
 const studyProgram = `import json, os, pathlib, socket
 import numpy as np
 
 def hold(point):
-    where, _, port = os.environ.get("HOLD", "").partition(":")
+    where, _, port = os.environ.get("CI_HOLD", "").partition(":")
     if point == where and "RINGLEADER_JOB_ID" in os.environ:
         with socket.create_connection(("127.0.0.1", int(port))) as connection:
             connection.recv(1)
@@ -117,7 +117,7 @@ func (s *study) run(args ...string) string {
 func (s *study) holdAt(point string, act func()) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	noError(s.T, err)
-	s.environment = append(s.environment, fmt.Sprintf("HOLD=%s:%d", point, listener.Addr().(*net.TCPAddr).Port))
+	s.environment = append(s.environment, fmt.Sprintf("CI_HOLD=%s:%d", point, listener.Addr().(*net.TCPAddr).Port))
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		for hasActed := false; ; hasActed = true {

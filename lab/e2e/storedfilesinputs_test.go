@@ -92,7 +92,7 @@ func TestJobFileMeansTodaysFiles(t *testing.T) {
 	dir := t.TempDir()
 	s.runIn(dir, "--stop-at=4")
 	s.write("configs/penalty.json", "30")
-	s.expectRefusal([]string{"local", s.job, "--dir", dir}, "objection file:../configs/penalty.json", "what.program.waive: [file:../configs/penalty.json]")
+	s.expectRefusal([]string{"local", s.job, "--dir", dir}, "objection file:../configs/penalty.json", "what.program.waive=[file:../configs/penalty.json]")
 	s.expectTexts(s.runIn(dir, "--stop-at=6", "--set=what.program.waive=[file:../configs/penalty.json]"), "note          the job's files differ", `(changed: "../configs/penalty.json"). The run`)
 	s.write("src/lab/loss.py", "SCALE = 30")
 	s.expectTexts(s.runIn(dir, "--stop-at=8", "--set=what.program.waive=[file:../configs/penalty.json, file:../src/lab/loss.py]"),

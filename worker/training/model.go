@@ -26,6 +26,8 @@ type Model struct {
 	Inputs json.RawMessage
 	// DataFiles are the files that a program has read, and that no digest covers.
 	DataFiles []checkpoints.DataFile
+	// Written are the files that the job is known to have written, and which are not its inputs.
+	Written checkpoints.Written
 	// StoredDataFiles would be DataFiles, but the job has a copy of them.
 	StoredDataFiles []checkpoints.DataFile
 	// HostProbe describes the arithmetic of a program's CPU, for checkpoints. It may be empty.

@@ -14,6 +14,7 @@ var (
 	logName    = regexp.MustCompile(`^logs/[^/]+\.jsonl$`)
 	sharedName = regexp.MustCompile(`^(` + checkpoints.SharedFolder + `/[0-9a-f]{32}\.safetensors|` +
 		checkpoints.PartsFolder + `/[0-9a-f]{16}(\.json\.gz|-\d+\.size)|` +
+		checkpoints.WrittenPrefix + `[a-z2-7]{26}\.json|` +
 		checkpoints.PartsFolder + `/files-\d+\.json|` + regexp.QuoteMeta(outputs.RunsName) + `|` +
 		checkpoints.PlainFolder + `/[0-9a-f]{16}\.txt|` +
 		checkpoints.TermsFolder + `/[0-9a-f]{16}\.json|` + project.CopyFolder + `/[0-9a-f]{64}\.zip)$`)

@@ -67,7 +67,7 @@ func recordGPU(t *testing.T) {
 	s.runCommand("local program.yaml --workers 1 --dir calm" + onGPU)
 	s.writeFile("token", s.runCommand("token new"))
 	stopCoordinator, stopWorker := s.startCoordinator(), s.startWorker("--device cuda:0", fmt.Sprint("FAIL_AT=", halfway))
-	s.runCommand("job submit program.yaml --key program" + onGPU)
+	s.runCommand("job submit program.yaml --key program --set what.program.waive=[variable:FAIL_AT]" + onGPU)
 	s.awaitEnd("program", "failed")
 	for _, key := range []string{"paused", "killed"} {
 		s.runCommand("job submit shop.yaml --key " + key + onGPU)

@@ -27,7 +27,7 @@ def init(config):
     return {"w": np.zeros(300_000, np.float32)}
 
 def gradient(params, batch):
-    time.sleep(float(os.environ.get("PAUSE", 0)))
+    time.sleep(float(os.environ.get("CI_PAUSE", 0)))
     return 1.0, {"w": params["w"] + np.random.default_rng(batch[0]).random(300_000, np.float32)}
 `
 
@@ -123,7 +123,7 @@ func TestGangOnMachines(t *testing.T) {
 	head := today.moveTo(machines[0])
 	head.startDaemon("coordinator --data-dir coordinator --bind 10.7.0.1:7600 --stores " + here + "/jobs")
 	start := func(s *site, machine int, id string) (kill func()) {
-		return s.moveTo(machines[machine]).startWorker("--id "+id+" --dir "+id, "PAUSE=0.2")
+		return s.moveTo(machines[machine]).startWorker("--id "+id+" --dir "+id, "CI_PAUSE=0.2")
 	}
 	job := &watchedJob{head: head}
 

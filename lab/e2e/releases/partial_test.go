@@ -72,8 +72,8 @@ func TestPartialFaultsOnMachines(t *testing.T) {
 	old.environment, today.environment = slices.Concat(old.environment, keys), slices.Concat(today.environment, keys)
 	head := today.moveTo(machines[0])
 	head.startDaemon("coordinator --data-dir coordinator --bind 10.7.0.1:7600")
-	head.startWorker("--id a0 --dir a0 --bind 10.7.0.1:7701", "PAUSE=0.2")
-	today.moveTo(machines[1]).startWorker("--id b0 --dir b0 --bind 10.7.0.2:7701", "PAUSE=0.2")
+	head.startWorker("--id a0 --dir a0 --bind 10.7.0.1:7701", "CI_PAUSE=0.2")
+	today.moveTo(machines[1]).startWorker("--id b0 --dir b0 --bind 10.7.0.2:7701", "CI_PAUSE=0.2")
 	head.runCommand("job submit job.yaml --key gang")
 	job := &watchedJob{head: head}
 	for _, f := range realFaults {
@@ -87,9 +87,9 @@ func TestPartialFaultsOnMachines(t *testing.T) {
 		})
 		configure(f.end)
 	}
-	old.moveTo(machines[1]).startWorker("--id b1 --dir b1", "PAUSE=0.2")
+	old.moveTo(machines[1]).startWorker("--id b1 --dir b1", "CI_PAUSE=0.2")
 	job.awaitSteps("a0 b0 b1", "")
-	head.startWorker("--id a1 --dir a1", "PAUSE=0.2")
+	head.startWorker("--id a1 --dir a1", "CI_PAUSE=0.2")
 	job.awaitSteps("a0 a1 b0 b1", "in two levels")
 	head.runCommand("job pause gang")
 	job.await("the job is paused", func() bool { return job.State == "paused" })

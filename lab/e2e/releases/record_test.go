@@ -195,7 +195,7 @@ func (s *site) recordCluster(r *record) {
 	s.runCommand(submitSweep)
 	s.recordContinuedJob(r)
 	s.recordMarkedJobs(r)
-	s.runCommand("job submit adamw.yaml --key failed --set how.where.mode=failing")
+	s.runCommand("job submit adamw.yaml --key failed --set how.where.mode=failing --set what.program.waive=[variable:FAIL_AT]")
 	stopWorker()
 	defer s.startWorker("--label mode=failing", fmt.Sprint("FAIL_AT=", halfway))()
 	s.awaitEnd("failed", "failed")

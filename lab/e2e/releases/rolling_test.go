@@ -30,7 +30,7 @@ func TestRollingUpgrade(t *testing.T) {
 		return s.startDaemon(fmt.Sprintf("coordinator --data-dir coordinator%d --bind %s --peers %s --stores %s/jobs", i, addresses[i], peers, here))
 	}
 	startWorker := func(s *site, id string) (kill func()) {
-		return s.startWorker("--id "+id+" --dir "+id, "PAUSE=0.05")
+		return s.startWorker("--id "+id+" --dir "+id, "CI_PAUSE=0.05")
 	}
 	job := &watchedJob{head: old}
 	awaitProgress := func(members string) {

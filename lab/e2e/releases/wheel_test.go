@@ -9,13 +9,13 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
 )
 
-// holdingLoss makes dense.py wait for ever in the step HOLD_AT.
+// holdingLoss makes dense.py wait for ever in the step CI_HOLD_AT.
 const holdingLoss = `
 import os, threading
 plain_loss = loss
 
 def loss(model, batch, step):
-    if step == int(os.environ.get("HOLD_AT", "-1")):
+    if step == int(os.environ.get("CI_HOLD_AT", "-1")):
         threading.Event().wait()
     return plain_loss(model, batch, step)
 `
@@ -44,7 +44,7 @@ func TestWheelUpgrade(t *testing.T) {
 	s.runCommand(embed)
 
 	s.writeFile("token", s.runCommand("token new"))
-	stops := s.startThreeWorkers(fmt.Sprint("HOLD_AT=", halfway))
+	stops := s.startThreeWorkers(fmt.Sprint("CI_HOLD_AT=", halfway))
 	for _, job := range []string{"cpu.yaml", "gpu.yaml", "shop.yaml --set what.steps=2000 --set how.checkpoint.every=100"} {
 		key, _, _ := strings.Cut(job, ".")
 		s.runCommand("job submit "+job+" --set how.workers.max=1 --set how.deadlines.hang=10m --key", key)

@@ -8,6 +8,8 @@ import json
 import os
 import socket
 import subprocess
+import sys
+import time
 from typing import Any
 
 import numpy as np
@@ -27,12 +29,18 @@ def locate(file: File) -> str:
 
 
 def read(file: File) -> float:
+    if file["Reader"] == "native":
+        os.stat(path := locate(file))
+        library, buffer = ctypes.CDLL(None), ctypes.create_string_buffer(100)
+        library.read(descriptor := library.open(path.encode(), os.O_RDONLY), buffer, 99)
+        library.close(descriptor)
+        return float(buffer.value.split()[0])
     with open(locate(file)) as text:
-        return float(text.read())
+        return float(text.read().split()[0])
 
 
 def write(file: File, value: float) -> None:
-    path, text = locate(file), str(value)
+    path, text = locate(file), f"{value} {time.time_ns()}" if file["HoldsTime"] else str(value)
     if file["Writer"] == "child":
         subprocess.run(["sh", "-c", 'printf %s "$1" > "$2"', "sh", text, path], check=True)
     elif file["Writer"] == "native":
@@ -64,16 +72,36 @@ def load(file: File) -> float:
     return read(cache)
 
 
-def dataset(config: dict[str, Any]) -> np.ndarray:
+class Examples:
+    """Holds what native code has read, although no example shows it."""
+
+    def __init__(self, native: list[float]) -> None:
+        self.native = np.float32(native)
+
+    def __len__(self) -> int:
+        return 8
+
+    def __getitem__(self, index: int) -> np.float32:
+        return np.float32(1)
+
+
+def name_result(config: dict[str, Any]) -> File:
+    return {**STORY["Result"], "Name": f"best{config['shift']}.result"}
+
+
+def dataset(config: dict[str, Any]) -> Examples:
     global VALUES  # noqa: PLW0603
     import helper
 
     VALUES = [*map(load, STORY["Files"]), helper.VALUE, config["shift"]]
     VALUES.append(float(os.environ.get("STORY_RATE", "0")))
+    print("threads:", os.environ.get("SLURM_CPUS_PER_TASK"), file=sys.stderr)
     if STORY["Logs"]:
         with open("loading.log", "a") as log:
             log.write("loaded\n")
-    return np.ones(8, np.float32)
+    if STORY["Result"] and os.path.exists(locate(name_result(config))):
+        print("the last result:", read(name_result(config)), file=sys.stderr)
+    return Examples([VALUES[i] for i, f in enumerate(STORY["Files"]) if f["Reader"] == "native"])
 
 
 def init(config: dict[str, Any]) -> Arrays:
@@ -94,12 +122,14 @@ def gradient(params: Arrays, batch: np.ndarray, step: int) -> tuple[float, Array
 def evaluate(params: Arrays, config: dict[str, Any]) -> dict[str, float]:
     with open("best.txt", "w") as best:
         best.write(str(params["w"]))
+    if STORY["Result"]:
+        write(name_result(config), float(params["w"].sum()))
     return {"total": float(params["w"].sum())}
 
 
 if __name__ == "__main__":
-    examples = dataset({"shift": 0})
+    dataset({"shift": 0})
     weights = init({})["w"]
     for number in range(STEPS):
-        weights -= gradient({"w": weights}, examples[:1], number)[1]["w"]
+        weights -= gradient({"w": weights}, np.ones(1), number)[1]["w"]
     print(json.dumps(weights.tolist()))

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/job/project"
 )
@@ -82,6 +83,7 @@ type envelope struct {
 	Reading    bool // an example has arrived
 	Note       string
 	Warning    *project.Warning
+	Written    checkpoints.Written
 	Validating *bool // a validation begins or ends
 
 	Error                string
@@ -117,7 +119,12 @@ func (p *Process) takeNotice(notice envelope) bool {
 	if notice.Warning != nil && p.config.Warn != nil {
 		p.config.Warn(*notice.Warning)
 	}
-	return notice.Note != "" || notice.Warning != nil || notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading ||
+	if notice.Written != nil {
+		p.config.Record(notice.Written)
+		// Any message lets it go on, and the next read gets an error too.
+		_ = p.send(ForgetRequest{}, nil)
+	}
+	return notice.Written != nil || notice.Note != "" || notice.Warning != nil || notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading ||
 		notice.Validating != nil
 }
 

@@ -16,7 +16,8 @@ type ServeFilesRequest struct {
 	// FindsOutputs reads a stored file from the disk if it is no module, and a child process may
 	// have changed it before its first read. The new job's copy will lack it.
 	FindsOutputs bool     `json:"finds_outputs"`
-	Waived       []string `json:"waived"` // the job's waivers of objections
+	Waived       []string `json:"waived"`  // the job's waivers of objections
+	Written      []string `json:"written"` // names the files that the job has written
 }
 
 // Op implements Request.

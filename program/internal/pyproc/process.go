@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job/project"
@@ -36,6 +37,8 @@ type Config struct {
 	UsesGPU bool
 	Note    func(text string)     // gets the notes that come before an answer; may be nil
 	Warn    func(project.Warning) // the same for warnings
+	// Record gets the inputs that the program writes, before and after. It waits meanwhile.
+	Record func(checkpoints.Written)
 }
 
 // Process is a Python process: the interpreter that opens a program, or a fork of it.

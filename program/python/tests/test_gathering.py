@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import linecache
 import textwrap
 from pathlib import Path
 
@@ -13,8 +12,6 @@ from test_lightning import BASE
 from trainerjobs import inspect_source, list_notes, start_job
 
 from ringleader_lane.core.errors import Refused
-from ringleader_lane.usercode.ownership import Origin, SourceLine
-from ringleader_lane.usercode.shown import is_only_shown
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
@@ -182,48 +179,7 @@ self.calls += 1
     assert "keeps batches" not in list_notes(write_trainer(generating + TIMING), **TWO)
 
 
-SHOWN = [
-    "print(args.rank)",
-    "logger.warning(\n    f'device {args.device}, '\n    + f'rank: {args.rank}'  # here\n)",
-    "logging.basicConfig(level=10 if args.rank in (-1, 0) else 30)",
-    "if args.rank == 0:\n    text = f'{loss.item()}'\n    print(text)",
-    "def f():\n    is_main = args.rank == 0  # here\n    if is_main and step:\n        self.log('a', 1)",
-    "def f():\n    if args.rank:  # here\n        return\n    for x in logs:\n        print(x)",
-    "own = int(os.environ.get('rank', 0))\nmodel = load(device_map={'': own})",
-    "for x in tqdm(rows, disable=args.rank != 0):\n    train(x)",
-]
-USED = [
-    "torch.manual_seed(1 + args.rank)",
-    "rows = rows[args.rank :: 2]",
-    "rows = load(f'part-{args.rank}.json')",
-    "own = args.rank\nprint(own)\nseed(own)",
-    "seed = 1 if args.rank == 0 else 2\nset_seed(seed)",
-    "if args.rank == 0:\n    print(1)\n    loss *= 2",
-    "if args.rank == 0:\n    print(1)\nelse:\n    scale = 2\nloss *= scale",
-    "if args.rank == 0:\n    unused = model.zero_grad()",
-    "args.rank == 0 and model.zero_grad()",
-    "def f():\n    if args.rank:  # here\n        return\n    model.zero_grad()",
-    "def f():\n    return args.rank  # here",
-    "def f():\n    global own\n    own = args.rank  # here",
-    "def f():\n    loss = x * math.log(2 + args.rank)  # here\n    return loss",
-    "self.own = args.rank",
-    "print(args.rank); seed(args.rank)",
-    "print(vars(args))",
-]
-
-
-@pytest.mark.parametrize("source", SHOWN + USED)
-def test_a_rank_counts_unless_it_is_only_shown(source: str, tmp_path: Path) -> None:
-    (file := tmp_path / "train.py").write_text(source)
-    linecache.checkcache()
-    number = source.partition("# here")[0].count("\n") + 1 if "# here" in source else 1
-    line = SourceLine(Origin("__main__", str(file)), number)
-    assert is_only_shown(line, "rank") == (source in SHOWN)
-
-
-def test_only_a_rank_that_reaches_the_training_causes_a_warning() -> None:
-    logging = "print(f'{self.args.process_index} {self.args.parallel_mode.value}')\n"
-    assert not list_notes(write_trainer(logging), **TWO)
+def test_a_rank_causes_one_warning() -> None:
     for rank in "self.args.process_index", "int(__import__('os').environ.get('RANK', 0))":
-        notes = list_notes(write_trainer(f"{logging}torch.manual_seed({rank})"), **TWO)
+        notes = list_notes(write_trainer(f"print({rank})\ntorch.manual_seed({rank})"), **TWO)
         assert notes.count("reads its rank in program.py line") == 1

@@ -18,7 +18,7 @@ from ringleader_lane.core.patched import Patched, list_tables, note_missing_name
 OTHERS = {
     *("_exit", "_fields", "_make", "_idle_semaphore", "_threads", "_work_queue", "_ns"),
     *("_epoch", "_step", "_extra_state", "_runtime", "_per_second", "_model_preparation_time"),
-    *("_mem_cpu_alloc_delta", "_builtin_open"),
+    *("_mem_cpu_alloc_delta", "_builtin_open", "_data", "_inst"),
 }
 
 

@@ -16,7 +16,7 @@ from trainerjobs import Run, inspect_source, list_notes
 torch = pytest.importorskip("torch")
 pytestmark = pytest.mark.filterwarnings("ignore")
 
-TWO = {"shards": 2, "size": 4, "nproc": 2, "corrections": "world_size"}
+TWO = {"shards": 2, "size": 4, "nproc": 2, "corrections": "world_size real_processes"}
 
 
 @pytest.fixture(autouse=True)
@@ -72,8 +72,8 @@ def write_module(factor: str) -> str:
     def average(self, x):
         x = x.detach().clone()
         if self.size > 1:
-            all_reduce(x)
-        return x / self.size
+            all_reduce(x, torch.distributed.ReduceOp.AVG)
+        return x
     def training_step(self, batch, index):
         loss = super().training_step(batch, index)
         self.log("mean", mean := self.average(loss))
@@ -94,32 +94,30 @@ def test_a_metric_that_is_averaged_over_the_processes() -> None:
     assert "times too large" not in run.notes
 
 
+GATHER = "torch.distributed.all_gather([x] * self.size, x)"
+
+
 @pytest.mark.parametrize(
-    ("use", "is_total"),
+    ("hook", "call", "name"),
     [
-        ("self.log('accuracy', hits / len(data))", True),
-        ("self.log('hits', hits)", True),
-        ("all_reduce(seen); self.log('accuracy', hits.item() / seen.item())", False),
-        ("t = torch.ones(2); all_reduce(t); a, n = t.tolist(); hits /= n; a /= n", False),
-        ("n = hits.item(); self.log('hits', n / self.size)", False),
-        ("n = hits.item(); self.log('accuracy', n / len(data))", True),
-        ("n = len(data) + hits * 0; self.log('accuracy', hits / n)", True),
-        ("hits /= self.size; self.log('hits', hits)", False),
-        ("self.log('hits', hits.div(int(os.environ['WORLD_SIZE'])))", False),
+        ("on_validation_epoch_end", "all_reduce(x)", "summed-total"),
+        ("on_validation_epoch_end", GATHER, "gathered-copies"),
+        ("on_train_epoch_end", GATHER, "gathered-copies"),
+        ("on_validation_epoch_end", "torch.distributed.broadcast(x, 0)", ""),
+        ("on_train_epoch_end", f"torch.distributed.is_initialized() and {GATHER}", ""),
+        ("on_validation_epoch_end", "assert os.environ['WORLD_SIZE'] == '2'", ""),
+        ("on_train_epoch_end", "assert self.trainer.device_ids == [0, 1]", ""),
     ],
 )
-def test_a_total_of_a_validation_gets_an_objection(use: str, is_total: bool) -> None:
-    source = write_module("1").replace(
-        "\nimport os\n",
-        f"""
-        hits, seen = torch.tensor(3.0), torch.tensor(5.0)
-        all_reduce(torch.ones(1), torch.distributed.ReduceOp.MAX)
-        all_reduce(hits)
-        {use}
-import os
-""",
-    )
-    assert ("summed-total" in Run(source, **TWO).notes) == is_total
+def test_no_process_is_pretended_outside_of_a_step(hook: str, call: str, name: str) -> None:
+    added = f"\n    def {hook}(self):\n        x = torch.ones(1); {call}\nimport os\n"
+    source = write_module("1").replace("\nimport os\n", added)
+    notes = Run(source, **TWO).notes
+    assert [n for n in ("summed-total", "gathered-copies") if n in notes] == [name] * bool(name)
+    if name:  # a run that has begun only gets a note
+        notes = Run(source, **TWO | {"corrections": "world_size"}).notes
+        assert name not in notes
+        assert "has all examples" in notes
 
 
 def test_a_loss_that_depends_on_such_a_mean_gets_an_objection() -> None:

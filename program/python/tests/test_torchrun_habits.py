@@ -28,7 +28,6 @@ def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [
         ("ParallelStrategy", "self.size = 4", True),
         ("DDPStrategy", "self.size = 4", True),
-        ("DDPStrategy", "print(stage)", False),
         ("DeepSpeedStrategy", "self.size = 4", False),
     ],
 )
@@ -55,14 +54,14 @@ def test_the_first_process_may_prepare_the_data() -> None:
     assert dist.get_world_size() == 2
     if dist.get_rank() == 0:
         dist.barrier()"""
-    assert not list_notes(write_setup(waiting), **TWO)
+    assert "torch.distributed" not in list_notes(write_setup(waiting), **TWO)
 
 
 def test_a_seed_from_the_groups_rank_warns() -> None:
     assert RANK in list_notes(write_setup("torch.manual_seed(dist.get_rank())"), **TWO)
 
 
-def test_code_that_handles_a_missing_group_keeps_its_fallback() -> None:
+def test_only_an_earlier_run_keeps_its_fallback_for_a_missing_group() -> None:
     trying = """
     count = lambda: dist.get_world_size()
     try:
@@ -71,6 +70,9 @@ def test_code_that_handles_a_missing_group_keeps_its_fallback() -> None:
         size = 1
     assert size == 1"""
     assert "asks torch.distributed in program.py" in list_notes(write_setup(trying), **TWO)
+    assert not list_notes(
+        write_setup(trying.replace("== 1", "== 2")), **TWO, corrections="real_processes"
+    )
 
 
 def test_a_seed_from_local_rank_warns_if_the_library_sets_it() -> None:

@@ -8,6 +8,8 @@ import math
 import time
 from typing import Any
 
+import numpy
+
 from ..core.fingerprint import add_selected, add_value
 from ..core.seeds import seed_libraries
 from ..data.dataset import IndexedData
@@ -15,7 +17,9 @@ from ..data.streams import Stream
 from ..runtime.program import Program
 
 FIRST, GROWTH = 64, 4  # hashes cover 64 examples, 256, 1024 and so on
-MAX_EXAMPLES, MAX_BYTES, MAX_SECONDS = 1 << 16, 64 << 20, 5.0
+MAX_EXAMPLES, MAX_BYTES = 1 << 16, 64 << 20
+MIN_COMPUTED = 4 << 10  # bytes that an example counts at least, if the program's code makes it
+MAX_SECONDS = 30.0  # keeps a data set with very slow examples from delaying each start for hours
 SELECTED_BYTES = 1 << 20
 
 
@@ -33,8 +37,8 @@ class CountingDigest:
 def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, str]]:
     """Returns hashes of ever more examples, spread over the data set, with their numbers.
 
-    It reads wanted examples, or, if that is 0, as many as the limits allow. A faster machine may so
-    return more hashes, but no other ones. The worker makes the sample of a stream.
+    It reads wanted examples, or, if that is 0, as many as MAX_BYTES allows. The worker makes the
+    sample of a stream.
     """
     if isinstance(program.data, Stream):
         return []
@@ -42,6 +46,8 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
     stride = next(s for s in range(int(size * 0.618) + 1, 2 * size + 2) if math.gcd(s, size) == 1)
     hashes: list[tuple[int, str]] = []
     done, end = 0, min(FIRST, size)
+    is_ready = type(program.data.data) in (list, tuple, numpy.ndarray)
+    is_ready = is_ready or program.select_batch([0]) is not None
     while done < min(wanted or MAX_EXAMPLES, size):
         # Examples of tensors are selected many batches at a time, once their size is known.
         is_selected = done and program.select_batch([0]) is not None
@@ -49,8 +55,6 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
             batch * max(1, SELECTED_BYTES * done // digest.size // batch) if is_selected else batch
         )
         for first in range(done, end, span):
-            if not wanted and time.monotonic() - began > MAX_SECONDS:
-                return hashes
             indices = [i * stride % size for i in range(first, min(first + span, end))]
             if (selected := program.select_batch(indices)) is not None:
                 add_selected(digest, selected, batch)
@@ -60,7 +64,9 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
                 add_value(digest, read_batch(program, program.data, indices[at : at + batch]))
         hashes.append((end, digest.sha.hexdigest()[:12]))
         done, end = end, min(GROWTH * end, size)
-        if not wanted and digest.size * end > MAX_BYTES * done:
+        cost = digest.size if is_ready else max(digest.size, MIN_COMPUTED * done)
+        is_slow = (time.monotonic() - began) * end > MAX_SECONDS * done
+        if not wanted and (cost * end > MAX_BYTES * done or is_slow):
             break
     return hashes
 

@@ -10,6 +10,8 @@ WORLD_SIZE = "world_size"  # WORLD_SIZE and Accelerate's state have the trainer'
 NAMESAKES = "namesakes"  # a callback is called although it is named like one of its library
 VALIDATION_STEPS = "validation_steps"  # the job follows validations that have no period
 SCORED_WEIGHTS = "scored_weights"  # a script saves the weights that a validation has scored
+OWN_GENERATORS = "own_generators"  # a data set's own generators are seeded for each shard
+REAL_PROCESSES = "real_processes"  # nothing stands in for other processes without an objection
 GPU_DEFAULT = "gpu_default"  # in loss, the GPU is PyTorch's default without a mode
 CPU_TENSORS = (
     "cpu_tensors"  # loss uses tensors of the CPU, so it begins with the mode that moves them

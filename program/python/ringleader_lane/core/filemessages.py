@@ -15,6 +15,7 @@ class ServeFilesRequest(TypedDict):
     on_cluster: bool
     finds_outputs: bool
     waived: list[str]
+    written: list[str]
 
 
 class Package(TypedDict):
@@ -73,6 +74,38 @@ class DataFile(TypedDict):
     modified_ns: int
     blocks: str  # see usercode/filehashes.py; both may be empty
     whole: str
+
+
+class WrittenFile(TypedDict):
+    """See checkpoints.WrittenFile."""
+
+    name: str
+    size: int
+    blocks: str
+    is_result: bool
+
+
+class Inputs(TypedDict):
+    """See inputs.Found."""
+
+    variables: dict[str, str]
+    arrays: dict[str, str]
+    has_more_arrays: bool
+    values: str
+
+
+class DescribedInputs(TypedDict, total=False):
+    """A part of Description."""
+
+    files: list[str]
+    data_files: list[DataFile]
+    served: list[str]
+    inputs: Inputs
+    shared_names: dict[str, str]
+    update: str
+    made: list[WrittenFile]
+    rewritten: list[str]
+    usage: Usage
 
 
 class Import(TypedDict):

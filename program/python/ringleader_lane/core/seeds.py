@@ -41,8 +41,13 @@ LARGE_LIBRARIES = {
 LIBRARIES = {"numpy": seed_numpy, "torch": seed_torch}
 
 
+class Seeds:
+    last = 0  # that seed_libraries has got
+
+
 def seed_libraries(seed: int) -> None:
     """Seeds the generators of random, and of those libraries that the program has imported."""
+    Seeds.last = seed
     random.seed(seed)
     for name, seed_library in LIBRARIES.items():
         if library := sys.modules.get(name):

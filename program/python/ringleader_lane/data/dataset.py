@@ -12,6 +12,7 @@ from ..core.messages import Position, ShardRequest
 from ..core.seeds import seed_libraries
 from ..usercode.paths import advise_relative
 from .columns import Columns
+from .generators import OwnGenerators
 
 SAMPLED = 64  # examples in the fingerprint of a data set
 
@@ -48,6 +49,7 @@ class IndexedData:
             )
         if len(data) == 0:
             raise Refused(f"dataset returned no examples{advise_relative()}", "dataset", local=True)
+        self.generators = OwnGenerators(data=data)
 
     def __len__(self) -> int:
         return len(self.data)
@@ -58,8 +60,12 @@ class IndexedData:
 
     def read_examples(self, indices: list[int]) -> list[Any]:
         """Reads examples. The worker looks for this name in the trace of a process that hangs."""
-        if not hasattr(self.data, "__getitems__"):
+        with self.generators.lend_seeds():
+            if hasattr(self.data, "__getitems__"):
+                return self.read_together(indices)
             return [self.read_example(i) for i in indices]
+
+    def read_together(self, indices: list[int]) -> list[Any]:
         try:
             examples: list[Any] = self.data.__getitems__(indices)
         except Exception as error:
@@ -81,7 +87,8 @@ class IndexedData:
         hashes = []
         for i in range(0, len(self), max(1, len(self) // SAMPLED)):
             seed_libraries(i)
-            hashes.append(fingerprint(self.read_example(i)))
+            with self.generators.lend_seeds():
+                hashes.append(fingerprint(self.read_example(i)))
         return hashes
 
     def keep_shards(self, shards: Collection[int]) -> None:

@@ -55,6 +55,7 @@ from ..state.keeper import Keeper, read_state
 from ..trainers.attributes import written
 from ..usercode.stored import stored
 from ..usercode.world import tell_questions
+from ..usercode.writes import watch_writes
 from .offload import Offloading
 
 if TYPE_CHECKING:
@@ -222,7 +223,10 @@ class Lane(Offloading):
     def update(self, request: UpdateRequest, gradient: int) -> Published:
         self.recipe.gradient.map_file(gradient)
         self.program.begin_call(request["step"], request["seed"])
-        with refuse_shortage(self.keeper.function, self.program.device):
+        with (
+            refuse_shortage(self.keeper.function, self.program.device),
+            watch_writes(self.program.record_written, by_stamps=False),
+        ):
             published = self.keeper.update(request)
         return {**published, "notes": self.keeper.take_notes(), "objections": take_objections()}
 
@@ -257,7 +261,8 @@ class Lane(Offloading):
         return self.program.network.outline_export() if request["outline"] else {}
 
     def evaluate(self, request: EvaluateRequest) -> Evaluated:
-        return self.program.evaluate(request["step"], request["outputs"], request["is_main"])
+        with watch_writes(self.program.record_written, by_stamps=True):
+            return self.program.evaluate(request["step"], request["outputs"], request["is_main"])
 
     def evaluate_here(self, request: EvaluateRequest) -> Evaluated:
         """Evaluates in the process that holds the state. spoiled: that has changed the state."""

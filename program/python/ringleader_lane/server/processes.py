@@ -26,7 +26,7 @@ from ..core.errors import (
     is_local,
     print_trace,
 )
-from ..core.filemessages import ServeFilesRequest
+from ..core.filemessages import ServeFilesRequest, WrittenFile
 from ..core.gpu import is_gpu_broken
 from ..core.loanmessages import AdoptRequest
 from ..core.messages import (
@@ -251,7 +251,12 @@ def run_lane(
     from .lane import Lane  # it imports NumPy, which must come after the program's own imports
 
     channel, lane = Channel(socket), Lane(program)
-    program.tell = channel.send
+
+    def record_written(files: list[WrittenFile]) -> None:
+        channel.send({"written": files})
+        channel.receive()
+
+    program.tell, program.record_written = channel.send, record_written
     take_over = functools.cache(heritage.take_over)  # its error is the answer to the first request
 
     def find_method(op: str) -> Method:

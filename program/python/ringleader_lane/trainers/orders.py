@@ -13,6 +13,7 @@ from torch.utils import data
 from ..core.errors import Refused
 from ..core.functions import Functions
 from ..core.seeds import keep_generators, seed_libraries
+from ..data.generators import OwnGenerators
 from .attributes.audit import hash_value
 from .attributes.owners import GENERATORS
 from .attributes.values import ARRAYS, SCALARS, SEQUENCES
@@ -25,6 +26,7 @@ class EpochData:
 
     def __init__(self, dataset: Any, functions: Functions) -> None:
         self.dataset, self.functions = dataset, functions
+        self.generators = OwnGenerators(data=dataset)  # no shard's seed may decide an epoch's order
         self.set_epoch: Callable[[int], None] = lambda _: None
         self.sampler: Any = None  # None: the job has the order
         self.spread: Any = None  # a DistributedSampler, which deals the sampler's order
@@ -56,7 +58,8 @@ class EpochData:
             if self.order[0] != epoch:
                 self.order = epoch, self.draw_order(epoch)
             indices = [self.order[1][i] for i in indices]
-        return self.read_examples(indices)
+        with self.generators.lend_seeds():
+            return self.read_examples(indices)
 
     def read_examples(self, indices: list[Any]) -> list[object]:
         if getattr(self.dataset, "__getitems__", None):

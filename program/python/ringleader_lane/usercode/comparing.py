@@ -20,28 +20,23 @@ UNNEEDED_FOLDERS = ".egg-info", ".dist-info"
 UNNEEDED_FILES = ".py", ".so"
 STORE_FILE = (
     "add it to git or to what.program.include, so that the job stores it, or give all workers "
-    "the same file, or name its folder in what.program.directory"
-)
-# Each login, terminal or allocation sets these itself. A worker that has them has other values than
-# the submitter, so one that lacks them differs no more.
-OF_SESSION = frozenset(
-    (
-        *("USER", "LOGNAME", "SHELL", "HOSTNAME", "PWD", "TMPDIR", "SLURM_JOB_ID", "SLURM_JOBID"),
-        *("TERM", "TERM_PROGRAM", "COLORTERM", "COLUMNS", "LINES", "DISPLAY", "WAYLAND_DISPLAY"),
-        *("SSH_CLIENT", "SSH_CONNECTION", "SSH_TTY", "TMUX", "STY"),
-    )
+    "the same file, or name its folder in what.program.directory; "
+    "pass a credential through how.secrets"
 )
 STANDS_FOR = "user.ringleader.stands-for"  # an extended attribute: see label_made
 
 pending: dict[str, Objection] = {}  # by name
+# The names of the files that differ, but that the job writes. The worker judges them by the rest of
+# the fingerprint: see checkpoints.Written.
+rewritten: set[str] = set()
 
 
-def object_to(name: str, reason: str, remedy: str, only_warns: bool = False) -> None:
+def object_to(name: str, reason: str, remedy: str) -> None:
     """Waits for the end of the loading, so that one error has all objections.
 
     The replay or the export of a trained model only warns, as does a job with the waiver.
     """
-    if only_warns or name in stored.request["waived"] or stored.request["always"]:
+    if name in stored.request["waived"] or stored.request["always"]:
         stored.warn(name, f"{reason} ({name})")
         return
     pending[name] = {"name": name, "reason": reason, "remedy": remedy}
@@ -59,14 +54,22 @@ def raise_objections() -> None:
 def object_to_variable(name: str) -> None:
     reason = "the program reads this variable, which was set at its submission and is missing here"
     remedy = "set it in what.program.env, or for all workers"
-    object_to(f"variable:{name}", reason, remedy, only_warns=name in OF_SESSION)
+    object_to(f"variable:{name}", reason, remedy)
 
 
-def object_to_content(live: str) -> None:
+def object_to_file(recorded: str, reason: str, is_output: bool = False) -> None:
+    name = stored.name_objection(recorded)
+    if stored.is_loading and (is_output or name.removeprefix("file:") in stored.request["written"]):
+        rewritten.add(name.removeprefix("file:"))
+    else:
+        object_to(name, reason, STORE_FILE)
+
+
+def object_to_content(live: str, is_output: bool = False) -> None:
     """Compares a file that the job has not stored."""
     if stored.has_other_hash(live) and not has_label(live):
         reason = "the program finds other content here than at its submission"
-        object_to(stored.name_objection(stored.recorded[live]), reason, STORE_FILE)
+        object_to_file(stored.recorded[live], reason, is_output)
 
 
 def describe_pair(live: str) -> bytes:
@@ -76,11 +79,9 @@ def describe_pair(live: str) -> bytes:
 
 
 def label_made(live: str) -> None:
-    """Records that this loading has made a file where the submitter's has made another one.
+    """Lets the next job read a cache that this one has made in the place of the submitter's.
 
-    Two caches of the same inputs may differ in their bytes, such as the time in a gzip header. The
-    label lets later loadings read this one, after a restart and in the next job. A file system
-    without extended attributes keeps none, and those loadings then object.
+    That job writes neither of the two, and its store knows nothing of this one.
     """
     with contextlib.suppress(OSError):
         if os.path.getsize(live) <= MAX_SIZE and stored.has_other_hash(live):
@@ -101,7 +102,7 @@ def compare_late_import(live: str) -> None:
 
 
 def compare_unstored(imported: Iterable[str]) -> None:
-    """Ends the loading. A file that it has fetched or built must be the submitter's too."""
+    """Ends the loading."""
     outputs = accesses.list_outputs()
     used = {*accesses.read, *imported, *outputs}
     places: dict[str, list[str]] = {}
@@ -113,11 +114,16 @@ def compare_unstored(imported: Iterable[str]) -> None:
             is_built = recorded in stored.index.get("built", ())
             for live in used.intersection(lives):
                 if live not in outputs or not (is_built or stored.request["finds_outputs"]):
-                    object_to_content(live)
+                    object_to_content(live, live in outputs)
             if used.isdisjoint(lives) and is_missed(recorded, lives, is_built):
                 reason = "the program had this file at its submission, and lacks it here"
-                object_to(stored.name_objection(recorded), reason, STORE_FILE)
-        if not pending and not stored.named:  # else the inputs may have differed
+                if recorded in stored.index.get(
+                    "made", ()
+                ):  # so this loading has failed to make it
+                    object_to(stored.name_objection(recorded), reason, STORE_FILE)
+                else:
+                    object_to_file(recorded, reason)
+        if not pending and not stored.named and not rewritten:  # else the inputs may have differed
             for live in outputs:
                 if stored.recorded.get(live) in stored.index.get("made", ()):
                     label_made(live)

@@ -1,13 +1,12 @@
-"""Hashes the content of a program's data files, so that a continued run notices a change.
-
-checkpoints/datahash.go computes the same hashes.
-"""
+"""Hashes the content of a program's data files. checkpoints/datahash.go computes the same."""
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import hashlib
 import os
+import stat
 from collections.abc import Iterable
 
 from ..core.filemessages import DataFile
@@ -17,30 +16,48 @@ WHOLE_BYTES = 1 << 30  # of all files that are hashed whole
 CHUNK_SIZE = 1 << 20
 
 
-def add_hashes(files: list[DataFile], folders: Iterable[str]) -> None:
-    """Hashes some blocks of each file, and the smallest files whole.
+def read_stamp(path: str) -> object:
+    """Returns a value that changes when the file is written."""
+    with contextlib.suppress(OSError):
+        status = os.stat(path)
+        return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+    return None
 
-    Hidden files get no hashes. Libraries keep their logins and caches there, and these change
-    without an effect on the training. It does not count if one of the program's folders is hidden.
-    """
-    left, own = WHOLE_BYTES, [os.path.join(os.path.abspath(folder), "") for folder in folders]
+
+def describe_file(path: str) -> DataFile | None:
+    """Hashes some blocks of a regular file, which cover all of a small one."""
+    with contextlib.suppress(OSError):
+        status = os.stat(path)
+        size, time = status.st_size, status.st_mtime_ns
+        if not stat.S_ISREG(status.st_mode) or abs(time) >= 2**63:  # the worker has 64 bits
+            return None
+        with open(path, "rb") as content:
+            if size <= BLOCKS * BLOCK_SIZE:
+                blocks = [content.read(size)]
+            else:
+                starts = ((size - BLOCK_SIZE) * i // (BLOCKS - 1) for i in range(BLOCKS))
+                blocks = [os.pread(content.fileno(), BLOCK_SIZE, start) for start in starts]
+        return DataFile(
+            path=path, size=size, modified_ns=time, blocks=hash_chunks(blocks), whole=""
+        )
+    return None
+
+
+def describe_files(paths: Iterable[str]) -> list[DataFile]:
+    """Also hashes the smallest files whole."""
+    files, left = list(filter(None, map(describe_file, paths))), WHOLE_BYTES
     for file in sorted(files, key=lambda file: (file["size"], file["path"])):
-        name = min((file["path"].removeprefix(folder) for folder in ("/", *own)), key=len)
-        if "/." in "/" + name:
-            continue
-        with contextlib.suppress(OSError), open(file["path"], "rb") as content:
-            if file["size"] <= BLOCKS * BLOCK_SIZE:
-                file["blocks"] = hash_chunks([content.read(file["size"])])
-                continue
-            blocks = []
-            for i in range(BLOCKS):
-                content.seek((file["size"] - BLOCK_SIZE) * i // (BLOCKS - 1))
-                blocks.append(content.read(BLOCK_SIZE))
-            file["blocks"] = hash_chunks(blocks)
+        if BLOCKS * BLOCK_SIZE < file["size"] <= left:
             left -= file["size"]
-            if left >= 0:
-                content.seek(0)
-                file["whole"] = hash_chunks(iter(lambda: content.read(CHUNK_SIZE), b""))
+            with contextlib.suppress(OSError):
+                file["whole"] = hash_whole(file["path"], read_stamp(file["path"]))
+    return files
+
+
+@functools.cache
+def hash_whole(path: str, _stamp: object) -> str:
+    with open(path, "rb") as content:
+        return hash_chunks(iter(lambda: content.read(CHUNK_SIZE), b""))
 
 
 def hash_chunks(chunks: Iterable[bytes]) -> str:

@@ -6,18 +6,20 @@ import contextlib
 import functools
 import operator
 import os
+import re
 import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ..core.errors import Code
 from ..core.filemessages import DataFile
-from .accesses import accesses
+from .accesses import MAX_SIZE, accesses
 from .compilers import artifacts, record_artifact
-from .filehashes import add_hashes
+from .filehashes import describe_files
 from .imports import STANDARD
 from .mappings import record_lock, spare_mapped
-from .ownership import find_caller, is_installed
-from .stored import stored
+from .ownership import find_caller, is_installed, is_named_by_user
+from .stored import is_below, stored
 
 MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
@@ -25,9 +27,12 @@ LISTINGS = "os.listdir", "os.scandir"
 CODE = (".py", ".pyc", ".so")
 KERNEL_FOLDERS = "/proc/", "/sys/"
 SYSTEM_FOLDERS = ("/etc/", "/run/secrets/", "/var/run/", "/usr/lib/", "/usr/share/zoneinfo/")
+LOGIN_NAMES = re.compile("token|credential|secret|passw|login|auth|key|session", re.IGNORECASE)
+MAX_LOGIN = 16 << 10  # bytes
 
 seen_paths: dict[str, bool] = {}  # in order, as the program has spelled them; True: it was read
 written_paths: set[str] = set()  # those of seen_paths that the program creates or replaces
+named_paths: set[str] = set()  # the absolute paths of those that the user's own code has named
 
 
 @contextlib.contextmanager
@@ -53,6 +58,9 @@ def watch_paths() -> Iterator[None]:
             is_code = path.endswith(CODE) or is_installed(path + "/") or path in sys.path
             if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
                 only_writes = event == "open" and arguments[2] & os.O_WRONLY
+                if event == "open" and path not in seen_paths and is_named_by_user(path):
+                    with contextlib.suppress(OSError):  # the working directory has been removed
+                        named_paths.add(os.path.abspath(path))
                 seen_paths[path] = seen_paths.get(path, False) or not only_writes
                 if event == "open" and arguments[2] & (os.O_CREAT | os.O_TRUNC):
                     written_paths.add(path)
@@ -114,21 +122,50 @@ def list_read() -> list[str]:
     return [path for path in map(os.path.abspath, read) if path not in artifacts]
 
 
-def describe_data_files(main: str) -> list[DataFile]:
-    """Describes the files that the program in the file main has read.
+def shorten_path(path: str) -> str:
+    """Returns a path from the program's folder or the working directory, if it lies in one."""
+    folders = os.path.dirname(os.path.abspath(Code.file)), accesses.directory
+    inside = (os.path.relpath(path, top) for top in folders if top and is_below(path, top))
+    return min(inside, key=len, default=path)
+
+
+def is_comparable(path: str) -> bool:
+    """Is false for the system's files, and for hidden ones other than the user's data.
+
+    Libraries keep their records and logins there, which change without an effect on the training.
+    """
+    if path.startswith(SYSTEM_FOLDERS) or os.path.basename(path).startswith("."):
+        return False
+    if "/." not in "/" + (name := shorten_path(path)):
+        return True
+    if path not in named_paths:
+        return False
+    with contextlib.suppress(OSError):
+        status = os.stat(path)
+        is_login = not status.st_mode & 0o044 or LOGIN_NAMES.search(name[name.find("/.") + 1 :])
+        return not is_login or status.st_size > MAX_LOGIN
+    return True
+
+
+def describe_data_files() -> list[DataFile]:
+    """Describes the files that the program has read.
 
     Files that it writes itself, such as locks, are left out: they change whenever it is opened.
     """
     written = {os.path.abspath(path) for path in written_paths}
-    files: list[DataFile] = []
-    for path in dict.fromkeys(list_read()):
-        if path in written or path.startswith(SYSTEM_FOLDERS):
-            continue
-        with contextlib.suppress(OSError):  # it has just been removed
-            status = os.stat(path)
-            if abs(status.st_mtime_ns) < 2**63:  # the worker has 64 bits for a time
-                size, time = status.st_size, status.st_mtime_ns
-                files.append(DataFile(path=path, size=size, modified_ns=time, blocks="", whole=""))
-    with contextlib.suppress(FileNotFoundError):  # the working directory has been removed
-        add_hashes(files, [os.path.dirname(main), os.curdir])
-    return files
+    with stored.patches.suspend_patches():
+        read = (path for path in dict.fromkeys(list_read()) if path not in written)
+        return describe_files(filter(is_comparable, read))
+
+
+def name_shared(files: list[DataFile]) -> dict[str, str]:
+    """Returns, by path, a name that is the same on all machines for the files that they must share.
+
+    A small file that only a library has named may be its record of this machine.
+    """
+    if not files:
+        return {}  # the working directory may have been removed
+    shared = {f["path"] for f in files if f["path"] in named_paths or f["size"] > MAX_SIZE}
+    folder = os.path.dirname(os.path.abspath(Code.file))
+    names = {os.path.abspath(spelled): os.path.normpath(spelled) for spelled in seen_paths}
+    return {path: names[path].removeprefix(folder + "/") for path in shared}

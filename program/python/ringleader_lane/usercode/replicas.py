@@ -2,8 +2,9 @@
 
 Code that has learned the number of processes calls collectives without asking for a group, and a
 job has none. A hook and a validation see the values of the whole job, as each process of such a
-group would. So a mean over the processes is right, and so is a ratio of two sums. A training step
-has only its shard's values, and checks/gathering.py measures whether that changes the gradient.
+group would. So a mean over the processes is right, but a sum or a gather counts each example once
+for each process. A training step has only its shard's values, and checks/gathering.py measures
+whether that changes the gradient.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
+
+from .ownership import SourceLine
 
 Given = Mapping[str, Any]  # the arguments of a call, by the names that PyTorch gives them
 
@@ -55,9 +58,23 @@ STAND_INS: dict[str, Callable[[int, Given], object]] = {
 }
 
 
-def is_summing(signature: inspect.Signature, *arguments: object, **keywords: object) -> bool:
-    total = torch.distributed.ReduceOp.SUM
-    return bool(signature.bind(*arguments, **keywords).arguments.get("op", total) == total)
+def judge_call(name: str, given: Given, line: SourceLine, size: int) -> tuple[str, str, str] | None:
+    """Returns the name, reason and remedy of the objection to a call outside of a training step."""
+    operations = torch.distributed.ReduceOp
+    guard = "guard that line with torch.distributed.is_initialized()"
+    if "gather" in name:
+        reason = f"gathers in {line.describe()}, where each process has all examples"
+        return "gathered-copies", f"trainer {reason}, so it gets each one {size} times", guard
+    counting = operations.SUM, operations.PRODUCT, operations.BXOR
+    if "reduce" in name and any(given.get("op", operations.SUM) == op for op in counting):
+        return (
+            "summed-total",
+            f"trainer sums over its processes in {line.describe()}, where each has all examples, "
+            f"so the total is {size} times too large",
+            f"{guard}, or use ReduceOp.AVG, sync_dist or torchmetrics. If you divide the sum by "
+            "the number of processes or by another such sum, it is right",
+        )
+    return None
 
 
 def call_alone(

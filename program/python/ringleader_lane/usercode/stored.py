@@ -277,6 +277,13 @@ class StoredFiles:
     def name_file(self, live: str) -> str:
         return shorten_path(live, self.name_live(self.index["main"]))
 
+    def list_names(self, live: str) -> set[str]:
+        """Returns what objections call a file on this machine, and on the submitter's."""
+        names = {shorten_path(live, os.path.abspath(Code.file))}
+        if live in self.recorded:
+            names.add(shorten_path(self.recorded[live], self.index["main"]))
+        return names
+
     def name_objection(self, recorded: str) -> str:
         return "file:" + shorten_path(recorded, self.index["main"])
 

@@ -1,62 +1,96 @@
-"""Finds the environment variables that a program had at its submission, and that a worker lacks."""
+"""Finds the environment variables that a program reads, which are among its job's inputs."""
 
 from __future__ import annotations
 
 import collections
 import contextlib
+import hashlib
 import os
+import re
 import sys
-import traceback
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from types import FrameType
 from typing import Any
 
 from ..core.patching import replace_attributes
-from .ownership import PACKAGE, RELAYS, find_asker
+from .ownership import RELAYS, find_reader
 from .stored import stored
 
 INHERITED = dict(os.environ)  # before the program has set any
 JOB_ID = "RINGLEADER_JOB_ID"  # only a worker's loader has this variable
+# Each machine, login, allocation or tracker has its own values for these.
+OF_SESSION = re.compile(
+    r"(SLURMD?|SRUN|SBATCH|PBS|LSB|LSF|SGE|_?CONDOR|KUBERNETES|K8S|POD|NOMAD|RAY|ECS|MASTER"
+    r"|_?CONDA|MAMBA|VIRTUAL_ENV|PYENV|UV|PIP|SSH|TMUX|TERM|XDG|LC|LD|DBUS|LMOD|GITHUB|CI|RUNNER"
+    r"|JUPYTER|JPY|VSCODE|PYCHARM|COLAB|KAGGLE|SINGULARITY|APPTAINER|CUDA|NVIDIA|ROCR|HIP|NCCL|GLOO"
+    r"|OMP|MKL|OPENBLAS|XLA|TORCH|PYTORCH|TORCHINDUCTOR|TRITON|TOKENIZERS|HF_HUB|HF_DATASETS"
+    r"|WANDB|MLFLOW|COMET|NEPTUNE|RINGLEADER)(_\w+)?|PYTHON\w*|\w+_(CACHE|CACHE_DIR|PROXY|proxy)"
+    r"|USER|USERNAME|LOGNAME|HOME|HF_HOME|SHELL|SHLVL|HOST|HOSTNAME|NODE_NAME|PATH|PWD|OLDPWD|_|TZ"
+    r"|TMPDIR|TMP|TEMP|LANG|LANGUAGE|COLORTERM|NO_COLOR|COLUMNS|LINES|(WAYLAND_)?DISPLAY|STY|NSLOTS"
+    r"|JOB_ID|INVOCATION_ID|(LOCAL_|NODE_|GROUP_)?RANK|(LOCAL_)?WORLD_SIZE"
+)
 reads = collections.Counter[str]()
-has_same_defaults: dict[str, bool] = {}  # whether each default that was given is the value
+unchanged: set[str] = set()  # those that it has read before it has set them, as from a .env
+defaults: dict[str, set[str | None]] = {}  # that the user's code has given; None: it gave none
 
 
 @contextlib.contextmanager
 def count_reads() -> Iterator[None]:
     """Counts how often the user's code asks for each variable."""
-    plain = os.environ.encodekey
+    plain, values = os.environ.encodekey, vars(os.environ)["_data"]
 
     def encode_name(name: str) -> Any:
-        if name == JOB_ID or (name in INHERITED and find_asker().is_users_by_path()):
-            reads[name] += 1
-        if name in INHERITED and (default := find_default()) is not None:
-            is_same = default == INHERITED[name]
-            has_same_defaults[name] = has_same_defaults.get(name, True) and is_same
-        return plain(name)
+        key = plain(name)
+        if sys._getframe(1).f_code.co_name == "__getitem__":
+            reader, default = find_reader()
+            is_users = reader.is_users_by_path()
+            if name == JOB_ID or is_users:
+                reads[name] += 1
+            if is_users and INHERITED.get(name) == (
+                os.fsdecode(values[key]) if key in values else None
+            ):
+                unchanged.add(name)
+            defaults.setdefault(name, set()).add(default)
+        return key
 
     with replace_attributes(os.environ, encodekey=encode_name):
         yield
 
 
-def find_default() -> str | None:
-    """Returns the text that the present call of os.environ gives for a missing variable."""
-    for frame, _ in traceback.walk_stack(sys._getframe()):
-        module = str(frame.f_globals.get("__name__"))
-        if module not in RELAYS and module.partition(".")[0] != PACKAGE:
-            break
-        parameter = "value" if frame.f_code.co_name == "setdefault" else "default"
-        if module in RELAYS and type(default := frame.f_locals.get(parameter)) is str:
-            return default
-    return None
+def is_place(text: str) -> bool:
+    """Tells whether a text looks like a path or a URL."""
+    is_word = bool(re.fullmatch(r"\S*[a-zA-Z]\S*", text[:200]))
+    return text.startswith(("/", "~/")) or text in (".", "..") or (is_word and "/" in text[:200])
+
+
+def describe_value(value: str) -> str:
+    return "set" if is_place(value) else hashlib.sha256(os.fsencode(value)).hexdigest()[:4]
+
+
+def describe_variables() -> dict[str, str]:
+    """Describes the variables that the user's code has read by name: see package job/inputs."""
+    described = {}
+    for name in sorted(unchanged - (INHERITED.keys() - list_variables())):
+        default, *others = defaults[name]
+        if OF_SESSION.fullmatch(name):
+            continue
+        if name in INHERITED:
+            described[name] = describe_value(INHERITED[name])
+        elif default is None or others:
+            described[name] = "unset"
+        else:
+            described[name] = f"unset,{describe_value(default)}"
+    return described
 
 
 def list_defaulted() -> list[str]:
-    return sorted(name for name, is_same in has_same_defaults.items() if is_same)
+    return sorted(n for n in INHERITED if defaults.get(n, set()) - {None} == {INHERITED[n]})
 
 
 def gets_submitters_value(name: str) -> bool:
     """Tells whether the present read of a missing variable has a default that equals its value."""
     is_defaulted = stored.is_loading and name in stored.index.get("defaulted", ())
-    return is_defaulted and find_default() is not None
+    return is_defaulted and find_reader()[1] is not None
 
 
 def count_copies() -> int:
@@ -76,4 +110,16 @@ def has_asked_for_job() -> bool:
 
 
 def list_missing() -> set[str]:
-    return set(stored.index.get("variables", ())) - INHERITED.keys()
+    names = set(stored.index.get("variables", ())) - INHERITED.keys()
+    return {name for name in names if not OF_SESSION.fullmatch(name)}
+
+
+def list_copied(frame: FrameType, names: Iterable[str]) -> list[str]:
+    """Returns those names that a function has, if it reads PATH only to copy the environment.
+
+    Reads of the copy cannot be watched, and most copies are merely passed to a subprocess.
+    """
+    while frame.f_globals.get("__name__") in RELAYS and frame.f_back:
+        frame = frame.f_back
+    named = frame.f_code.co_consts
+    return [name for name in names if name in named and "PATH" not in named]

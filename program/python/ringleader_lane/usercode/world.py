@@ -13,16 +13,18 @@ import itertools
 import os
 import sys
 from collections.abc import Callable, Iterator
-from types import FrameType, ModuleType
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from ..core.corrections import WORLD_SIZE, needs_correction
+from ..core.corrections import REAL_PROCESSES, WORLD_SIZE, needs_correction
+from ..core.errors import list_some
 from ..core.libraries import LIGHTNING
 from ..core.messages import SiteNote
 from ..core.objections import add_objection
 from ..core.patching import identify, rebind_functions, replace_attributes
 from ..core.signatures import read_signature
 from ..core.versions import read_minor
+from .guards import keeps_fallback
 from .ownership import (
     RELAYS,
     SUPPLIERS,
@@ -34,8 +36,8 @@ from .ownership import (
     is_users_module,
     read_variables,
 )
-from .shown import is_only_shown, may_catch_error
-from .totals import is_divided
+from .stored import stored
+from .variables import list_copied
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -71,11 +73,11 @@ SINGLE = (
         for package, name in itertools.product(LIGHTNING, OF_STRATEGY)
     ),
 )
-# Those of SINGLE that answers_size corrects.
-ANSWERED = (
-    *("PartialState.num_processes", "AcceleratorState.num_processes"),
-    f"{UTILITIES}.total_processes_number",
-    *(f"SingleDeviceStrategy.{name}" for name in OF_STRATEGY),
+# Those of SINGLE that only runs with the correction REAL_PROCESSES get answered.
+LATER = (
+    "Trainer.device_ids",
+    "Trainer.distributed_sampler_kwargs",
+    "Trainer.get_total_train_batch_size",
 )
 # Modules of Lightning, and their classes of which DDP's strategy is an instance, unlike a job's.
 PARALLEL = ("strategies.parallel", "ParallelStrategy"), ("strategies.ddp", "DDPStrategy")
@@ -83,9 +85,8 @@ PARALLEL = ("strategies.parallel", "ParallelStrategy"), ("strategies.ddp", "DDPS
 C10D = "torch.distributed.distributed_c10d"
 GROUPLESS = ("barrier", "get_rank", "get_world_size")
 # Those that do, and for which replicas.py stands in.
-SUMS = ("all_reduce", "reduce")
 REPLICATED = (
-    *(*SUMS, "broadcast", "broadcast_object_list", "gather", "gather_object"),
+    *("all_reduce", "reduce", "broadcast", "broadcast_object_list", "gather", "gather_object"),
     *("all_gather", "all_gather_into_tensor", "all_gather_object"),
 )
 SAMPLER = "torch/utils/data/distributed.py"  # DistributedSampler asks for its caller
@@ -99,6 +100,8 @@ COLLECTIVES = ("gather", "gather_object", "reduce", "broadcast", "broadcast_obje
 
 class World:
     size: ClassVar[int] = 0  # 0: the user's code gets what the library says
+    hidden: ClassVar[int] = 0  # the size while a validation hides it
+    is_in_hook: ClassVar[bool] = False  # between two steps
     examples: ClassVar[int] = 0  # of a step
     has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
     has_answered: ClassVar[bool] = False  # the user's code has got size from one of VARIABLES
@@ -153,42 +156,46 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
             is_right = name == "parallel_mode" and line.origin.package in SUPPLIERS
             with contextlib.suppress(AttributeError):
                 is_right |= name in SIZES and World.size in (0, plain(*arguments))
-            if not is_right and what in ANSWERED and answers_size(line, name):
-                return express_size(name, *arguments)
+            is_answered = what and name not in ("parallel_mode", "__len__")
+            if not is_right and is_answered and answers_size(line, is_later=what in LATER):
+                return express_size(name, plain, *arguments, **keywords)
             if not is_right:
-                record_read(line, "len" if name == "__len__" else name, what)
+                record_read(line, what)
         return plain(*arguments, **keywords)
 
     setattr(kind, name, found.getter(call) if isinstance(found, property) else call)
 
 
-def answers_size(line: SourceLine, name: str) -> bool:
+def answers_size(line: SourceLine, is_later: bool = False) -> bool:
     """Tells whether a line gets the number of processes where its library would say 1.
 
-    A line that only shows the number, or forms a group with it, stays alone. So do the public
-    packages that supply models and trackers, which would go on to use that group.
+    The public packages that supply models and trackers stay alone, since they would go on to use a
+    group.
     """
     if World.size < 2 or World.has_group or line.origin.package in SUPPLIERS:
         return False
-    if is_only_shown(line, name) or not needs_correction(WORLD_SIZE):
+    was_answered = needs_correction(WORLD_SIZE) and not is_later
+    if not needs_correction(REAL_PROCESSES) and not was_answered:
         return False
     World.remembered = World.size
     return True
 
 
-def express_size(name: str, owner: Any = None) -> object:
-    """Returns what an attribute of ANSWERED is in the first of several processes."""
+def express_size(name: str, plain: Callable[..., Any], *arguments: Any, **keywords: Any) -> object:
+    """Returns what an attribute of SINGLE is in the first of several processes."""
     if name == "parallel_devices":
-        return [owner.root_device] * World.size
+        return [arguments[0].root_device] * World.size
+    if name == "device_ids":
+        return list(range(World.size))
     if name == "distributed_sampler_kwargs":
         return {"num_replicas": World.size, "rank": 0}
+    if name == "get_total_train_batch_size":
+        return plain(*arguments, **keywords) * World.size
     return World.size
 
 
-def record_read(line: SourceLine, name: str, what: str) -> None:
-    """name is the one in the source, and what the one for the user. Without what, it is a rank."""
-    if is_only_shown(line, name):
-        return
+def record_read(line: SourceLine, what: str = "") -> None:
+    """Without what, the line has read a rank."""
     if what:
         World.asked.add(what)
     else:
@@ -206,7 +213,7 @@ def watch_local_rank(arguments: Any) -> None:
 class WatchedStrategy(abc.ABCMeta):
     """The metaclass of PARALLEL. A script may divide its batch size only for such a strategy.
 
-    A job's strategy passes for a parallel one, whose attributes ANSWERED has. It cannot pass for
+    A job's strategy passes for a parallel one, whose attributes SINGLE has. It cannot pass for
     DDP's, because code would then look for the model inside of DDP's wrapper.
     """
 
@@ -218,9 +225,9 @@ class WatchedStrategy(abc.ABCMeta):
             line = find_calling_line()
             if line.origin.is_library():
                 return False
-            if cls.__name__ == "ParallelStrategy" and answers_size(line, "isinstance"):
+            if cls.__name__ == "ParallelStrategy" and answers_size(line):
                 return True
-            record_read(line, "isinstance", "the class of trainer.strategy")
+            record_read(line, "the class of trainer.strategy")
         return is_instance
 
 
@@ -236,17 +243,20 @@ def answer_without_group(name: str) -> None:
     def answer(line: SourceLine, *arguments: object, **keywords: object) -> object:
         size = World.size or World.remembered
         if name == "get_rank":
-            record_read(line, name, "")
+            record_read(line)
             return 0
         if name in GROUPLESS:
             return size if name == "get_world_size" else None
-        from .replicas import call_alone, is_summing
+        from .replicas import call_alone, judge_call
 
         signature = read_signature(plain)
-        if World.size:
+        is_in_step = World.size and not World.is_in_hook and not stored.is_loading
+        if is_in_step:  # the preflight measures its effect
             World.sites[find_site().stack] = line.origin.describe()
-        elif name in SUMS and is_summing(signature, *arguments, **keywords):
-            object_to_total(line, size)
+        elif found := judge_call(
+            name, signature.bind(*arguments, **keywords).arguments, line, size
+        ):
+            object_or_note(*found)
         return call_alone(name, signature, size, *arguments, **keywords)
 
     @functools.wraps(plain)
@@ -264,7 +274,7 @@ def answer_without_group(name: str) -> None:
             if (line.origin.is_library() and not is_sampler) or c10d.is_initialized():
                 raise
             has_answer = World.size > 1 and (name in GROUPLESS or World.remembered > 0)
-            if not is_sampler and (not has_answer or may_catch_error()):
+            if not is_sampler and (not has_answer or keeps_fallback()):
                 World.sites[find_site().stack] = line.origin.describe()
                 raise
         World.sites = sites
@@ -278,6 +288,14 @@ def answer_without_group(name: str) -> None:
             setattr(module, name, call)
 
 
+def object_or_note(name: str, reason: str, remedy: str) -> None:
+    """A run that began without the objection only gets a note."""
+    if needs_correction(REAL_PROCESSES):
+        add_objection(name, "trainer", reason, remedy)
+    elif (note := f"{reason}; {remedy}") not in World.notes:
+        World.notes.append(note)
+
+
 @functools.cache
 def watch_group(kind: type) -> None:
     """Records who uses the default process group, as is_initialized and each collective do."""
@@ -287,7 +305,7 @@ def watch_group(kind: type) -> None:
     def read(owner: object) -> object:
         if not is_compiling():
             line = find_calling_line()
-            is_named = not line.origin.is_library() and not is_only_shown(line, "is_initialized")
+            is_named = not line.origin.is_library()
             if is_named or World.size > 1:
                 World.sites[find_site().stack] = line.origin.describe() if is_named else ""
         return found.fget(owner)
@@ -350,24 +368,13 @@ def patch_libraries(_: object = None) -> None:
 
 def hide_world() -> contextlib.AbstractContextManager[None]:
     """Surrounds a validation, which is one process with all data."""
-    return replace_attributes(World, size=0, sites={})
+    return replace_attributes(World, size=0, hidden=World.size or World.hidden, sites={})
 
 
 def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractContextManager[None]:
     """Surrounds a training step. transformers multiplies some losses by the number of processes."""
     told = {"num_processes": property(lambda _: size)} if size > 1 else {}
     return replace_attributes(type(accelerator), **told)
-
-
-def list_copied(frame: FrameType) -> list[str]:
-    """Returns the VARIABLES that a function names, if it reads PATH only to copy the environment.
-
-    Reads of the copy cannot be watched, and most copies are merely passed to a subprocess.
-    """
-    while frame.f_globals.get("__name__") in RELAYS and frame.f_back:
-        frame = frame.f_back
-    named = frame.f_code.co_consts
-    return [name for name in VARIABLES if name in named and "PATH" not in named]
 
 
 @functools.cache
@@ -383,28 +390,35 @@ def watch_variables() -> None:
         return True
 
     def read(environment: Any, name: str) -> object:
-        if name in VARIABLES and not is_compiling() and not find_caller().is_library():
-            line = find_calling_line()
-            is_removed = sys._getframe(1).f_code.co_name == "pop"
-            if is_missing(environment, name) and not is_removed and answers_size(line, name):
-                World.has_answered = True
-                return str(World.size)
-            has_default = sys._getframe(1).f_globals.get("__name__") in RELAYS
-            if World.has_answered and not has_default and is_missing(environment, name):
-                return str(World.remembered)  # a validation, or the code after the training
-            record_read(line, name, f"the variable {name}")
-        elif name in RANK_VARIABLES and not is_compiling():
+        if name not in (*VARIABLES, *RANK_VARIABLES, "PATH") or is_compiling():
+            return plain(environment, name)
+        line, caller = find_calling_line(), sys._getframe(1)
+        if line.origin.is_library():
+            return plain(environment, name)
+        # Code that was written for a launcher may index the environment, also in a validation.
+        size = World.size or World.hidden or World.remembered
+        is_needed = size > 1 and caller.f_globals.get("__name__") not in RELAYS
+        is_needed = is_needed and is_missing(environment, name)
+        if name == "PATH":
+            for copied in list_copied(caller, VARIABLES) if World.size > 1 else ():
+                reason = explain_read(f"{copied} from a copy of the environment", World.size)
+                object_or_note("copied-environment", *reason.split("; "))
+        elif name in RANK_VARIABLES:
             # Installed packages read these to choose a device, or to find out who logs.
-            line = find_calling_line()
-            if not line.origin.is_library() and not is_installed(line.origin.path):
-                record_read(line, name, "")
-            # Code that has seen several processes may index the environment without a default.
-            has_default = sys._getframe(1).f_globals.get("__name__") in RELAYS
-            is_expected = World.has_answered and not has_default and not line.origin.is_library()
-            if is_expected and is_missing(environment, name):
+            if not is_installed(line.origin.path):
+                record_read(line)
+            if is_needed and (World.has_answered or needs_correction(REAL_PROCESSES)):
                 return "0"
-        elif name == "PATH" and not is_compiling() and not find_caller().is_library():
-            World.asked.update(f"the variable {n}" for n in list_copied(sys._getframe(1)))
+        elif (
+            is_missing(environment, name) and caller.f_code.co_name != "pop" and answers_size(line)
+        ):
+            World.has_answered = True
+            return str(World.size)
+        elif is_needed and (World.has_answered or needs_correction(REAL_PROCESSES)):
+            World.remembered = size
+            return str(size)
+        else:
+            record_read(line, f"the variable {name}")
         return plain(environment, name)
 
     kind.__getitem__ = read
@@ -415,19 +429,6 @@ def explain_site(file: str, processes: int) -> str:
         f"trainer asks torch.distributed in {file}, and finds one process, not {processes}; a loss "
         "that gathers negatives sees only its own batch; for that, want a program with joint_loss"
     )
-
-
-def object_to_total(line: SourceLine, processes: int) -> None:
-    if not is_divided(line, processes):
-        add_objection(
-            "summed-total",
-            "trainer",
-            f"trainer sums over its processes in {line.describe()}, where each has all examples, "
-            f"so the total is {processes} times too large",
-            "guard that line with torch.distributed.is_initialized(), or log with sync_dist or "
-            "torchmetrics. If you divide it by the number of processes or by another such sum, "
-            "it is right",
-        )
 
 
 def explain_read(what: str, processes: int) -> str:
@@ -452,6 +453,8 @@ def explain_batch(processes: int) -> str:
 
 def take_setup_notes(processes: int) -> list[str]:
     """Is take_notes at the end of the loading. The preflight can measure only a step's sites."""
+    if World.size > 1:
+        needs_correction(REAL_PROCESSES)  # a hook may be the first to ask, in any step
     # While PEFT builds its layers, it asks only to share them for tensor parallelism.
     World.sites = {s: file for s, file in World.sites.items() if not file.startswith("peft/")}
     notes = take_notes(processes)
@@ -474,12 +477,13 @@ def take_notes(processes: int) -> list[str]:
     notes = [explain_read(what, processes) for what in sorted(World.asked)]
     files = {file for stack, file in World.sites.items() if file and stack not in World.settled}
     notes += [explain_site(file, processes) for file in sorted(files)]
-    notes += [
-        f"trainer reads its rank in {line}, and that is 0 for all {processes} processes; a seed, a "
-        "loss or a choice of data that depends on it differs from torchrun's, unlike a "
-        "DistributedSampler"
-        for line in sorted(World.ranks)
-    ]
+    if ranks := sorted(World.ranks - World.told):
+        World.told.update(ranks)
+        notes.append(
+            f"trainer reads its rank in {list_some(ranks)}, and that is 0 for all {processes} "
+            "processes; a seed, a loss or a choice of data that depends on it differs from "
+            "torchrun's, unlike a DistributedSampler"
+        )
     new = [text for text in World.notes + notes * (processes > 1) if text not in World.told]
     World.told.update(new)
     return new
@@ -489,6 +493,6 @@ def take_notes(processes: int) -> list[str]:
 def tell_questions(functions: Functions) -> Iterator[None]:
     """Surrounds shards. The preflight misses a question that first comes after a warm-up."""
     yield
-    if World.asked or World.ranks or World.sites:
+    if World.asked or World.ranks or World.sites or World.notes:
         for text in take_notes(World.size):
             functions.tell_note(text)

@@ -1,0 +1,133 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/objection"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/inputs"
+	"github.com/ringleader-dev/ringleader/job/project"
+)
+
+// recordLimit bounds how long a program waits until the store knows of a file that it writes.
+const recordLimit = 5 * time.Second
+
+// listDataFiles returns the data files that a store may record: those that are among the job's
+// stored files, or the others.
+func (p *Program) listDataFiles(areStored bool) (files []checkpoints.DataFile) {
+	w := &p.options.What.Program
+	for _, f := range p.DataFiles {
+		// Each worker unpacks an uploaded project anew, and the job covers its content.
+		isUploaded := w.Archive != "" && strings.HasPrefix(f.Path, w.Project+"/")
+		// Files has the same paths, but with secrets hidden.
+		hasSecret := !slices.Contains(p.Files, f.Path)
+		if !isUploaded && !hasSecret && slices.Contains(p.served, f.Path) == areStored {
+			files = append(files, f)
+		}
+	}
+	return files
+}
+
+// completeInputs adds the fingerprint to the data sample. It leaves no hash of a secret there.
+func (p *Program) completeInputs() {
+	o, found := &p.options, &p.Inputs
+	for name, value := range found.Variables {
+		if _, isGiven := o.Secrets.Map()[name]; isGiven || sandbox.IsSecret(name) {
+			found.Variables[name] = inputs.Set
+			if strings.HasPrefix(value, inputs.Unset) {
+				found.Variables[name] = inputs.Unset
+			}
+		}
+	}
+	maps.DeleteFunc(found.Arrays, func(name, _ string) bool { return o.hasSecret(name) })
+	p.Made = slices.DeleteFunc(p.Made, func(f checkpoints.WrittenFile) bool { return o.hasSecret(f.Name) })
+	for _, f := range p.listDataFiles(false) {
+		// Its parts may grow.
+		if shared := p.SharedNames[f.Path]; shared != "" && !o.What.Program.Stream {
+			name := o.What.Program.NameFile(f.Path)
+			found.Files = append(found.Files, inputs.File{Shared: shared, Name: name, Hash: cmp.Or(f.Whole, f.Blocks), IsSampled: f.IsSampled()})
+		}
+	}
+	if found.Update = p.Update; p.DataSample != "" {
+		p.DataSample = found.AddTo(p.DataSample)
+	}
+}
+
+// CompareInputs returns the objections to the inputs that differ from those of an earlier opening.
+// Some may be to files that the job has written: see checkpoints.Written.Excuse.
+func (d *Description) CompareInputs(was *job.Program, w inputs.Wording) []objection.Objection {
+	found := d.Inputs.Compare(was.DataSample, w)
+	for _, name := range d.Rewritten {
+		found = append(found, objection.File.ObjectTo(name, "the program finds other content than "+w.Than, w.OfData))
+	}
+	return found
+}
+
+// compareInputs leaves out a worker whose inputs are not those of the job's submission.
+func (p *Program) compareInputs(w *job.What) error {
+	o := &p.options
+	found := p.CompareInputs(&w.Program, inputs.Wording{
+		Than:     "at the job's submission",
+		OfData:   "give all workers the same data and files, and pass a credential through how.secrets",
+		OfValues: "set it in what.program.env, or alike for all workers",
+	})
+	now := job.Program{Numerics: p.Numerics(), DataSample: p.DataSample}
+	if w.Mixed == "allow" { // the arrays and the gradient may depend on the processor
+		found = slices.DeleteFunc(found, func(o objection.Objection) bool { return objection.Array.Covers(o.Name) })
+		now = job.Program{}
+	}
+	found = slices.Concat(o.listWritten(), p.Made).Excuse(found, &w.Program, &now, false)
+	if err := w.Program.Waivers().Check(found...); err != nil && (o.Debug == nil || o.Debug.ReplayFolder == "") {
+		return p.blameHost(&Error{Text: err.Error(), Local: true, cause: err})
+	}
+	for _, left := range found {
+		o.warn(project.Warning{Kind: project.OfFiles, Text: fmt.Sprintf("the job's files differ: %s (%s)", left.Reason, left.Name)})
+	}
+	return nil
+}
+
+// readWritten asks the job's store for the files that its other processes have written.
+func (o *Options) readWritten(ctx context.Context) error {
+	if o.UseStore == nil {
+		return nil
+	}
+	err := o.UseStore(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
+		o.Written, err = checkpoints.ReadWritten(ctx, store)
+		return err
+	})
+	if err != nil && o.Log != nil { // it matters only if such a file differs
+		o.Log.Warn("the files that the job has written are unknown", "error", err)
+	}
+	return context.Cause(ctx)
+}
+
+// listWritten also has the files that the submitter's loading has made.
+func (o *Options) listWritten() checkpoints.Written {
+	written := slices.Clone(o.Written)
+	for _, name := range o.Copy.ListWritten() {
+		written = append(written, checkpoints.WrittenFile{Name: name})
+	}
+	return written
+}
+
+// recordWritten tells the job's store of files that the program writes.
+func (o *Options) recordWritten(files checkpoints.Written) {
+	files = slices.DeleteFunc(files, func(f checkpoints.WrittenFile) bool { return o.hasSecret(f.Name) })
+	if o.UseStore == nil || len(files) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), recordLimit)
+	defer cancel()
+	err := o.UseStore(ctx, func(ctx context.Context, store checkpoints.Store) error { return o.recorder.Record(ctx, store, files) })
+	if err != nil && o.Note != nil {
+		o.Note("a restart may object to a file that the program has written, since the store does not know of it: " + err.Error())
+	}
+}
