@@ -401,7 +401,7 @@ def watch_variables() -> None:
         is_needed = is_needed and is_missing(environment, name)
         if name == "PATH":
             for copied in list_copied(caller, VARIABLES) if World.size > 1 else ():
-                reason = explain_read(f"{copied} from a copy of the environment", World.size)
+                reason = explain_read(f"a copy that lacks the variable {copied}", World.size)
                 object_or_note("copied-environment", *reason.split("; "))
         elif name in RANK_VARIABLES:
             # Installed packages read these to choose a device, or to find out who logs.
