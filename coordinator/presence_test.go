@@ -280,6 +280,7 @@ func TestEndedJobLooksTheSameAfterRestart(t *testing.T) {
 		},
 		"cancelled": func(c *cluster, w *fakeWorker, a *rpcpb.Assign) {
 			c.controlJob(a.JobId, rpcpb.JobAction_JOB_ACTION_CANCEL)
+			commitCheckpoint(a, last, "d", false, true, w)
 			w.reportLeft(a, last, rpcpb.LeftReason_LEFT_REASON_PLANNED, "", "")
 		},
 		"cancelled in a pause": func(c *cluster, w *fakeWorker, a *rpcpb.Assign) {

@@ -32,6 +32,7 @@ func TestSickWorkerIsLeftOut(t *testing.T) {
 		<-time.After(30 * time.Second)
 		wantNoMessage(sick, (*rpcpb.AttachResponse).GetAssign)
 		c.controlJob(j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+		commitCheckpoint(a, 4, "d", false, true, well)
 		well.reportLeft(a, 4, rpcpb.LeftReason_LEFT_REASON_PLANNED, "", "")
 		c.waitForState(j.Id, rpcpb.JobState_JOB_STATE_CANCELLED)
 

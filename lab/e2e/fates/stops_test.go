@@ -100,6 +100,7 @@ var events = []struct {
 	{"cancel", func(c *cell) {
 		c.controlJob(c.job, rpcpb.JobAction_JOB_ACTION_CANCEL)
 		c.awaitState(rpcpb.JobState_JOB_STATE_CANCELLED)
+		c.checkStored(c.completed)
 		if _, err := c.tool.Retry(c.Context(), c.job.Id); err != nil {
 			c.Fatal(err)
 		}

@@ -166,6 +166,7 @@ def name_shared(files: list[DataFile]) -> dict[str, str]:
     if not files:
         return {}  # the working directory may have been removed
     shared = {f["path"] for f in files if f["path"] in named_paths or f["size"] > MAX_SIZE}
+    compared = stored.recorded.keys()  # by comparing.py
     folder = os.path.dirname(os.path.abspath(Code.file))
     names = {os.path.abspath(spelled): os.path.normpath(spelled) for spelled in seen_paths}
-    return {path: names[path].removeprefix(folder + "/") for path in shared}
+    return {path: names[path].removeprefix(folder + "/") for path in shared - compared}

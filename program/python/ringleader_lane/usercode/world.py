@@ -401,8 +401,8 @@ def watch_variables() -> None:
         is_needed = is_needed and is_missing(environment, name)
         if name == "PATH":
             for copied in list_copied(caller, VARIABLES) if World.size > 1 else ():
-                reason = explain_read(f"a copy that lacks the variable {copied}", World.size)
-                object_or_note("copied-environment", *reason.split("; "))
+                note = explain_read(f"the variable {copied}", World.size)
+                object_or_note("copied-environment", *note.split("; ", 1))
         elif name in RANK_VARIABLES:
             # Installed packages read these to choose a device, or to find out who logs.
             if not is_installed(line.origin.path):
