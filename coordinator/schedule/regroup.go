@@ -60,11 +60,12 @@ func (r *reconciler) replaceGang(c *claim) {
 }
 
 // cancelGang ends a job that is cancelled. Members that hold later steps than the store get one
-// attempt to store them.
+// attempt to store them, unless the gang has just spent its time on that.
 func (r *reconciler) cancelGang(c *claim) {
 	_, isUnstored := r.v.Unstored[c.Id]
 	newest, holders := r.findHolders(c, slices.Concat(r.listDraining(c), c.gang.survivors))
-	if newest > c.storedStep() && !c.gang.StoreOnly && !isUnstored {
+	hasTried := c.gang.StoreOnly || isUnstored || c.State == logpb.JobState_JOB_STATE_FINISHING
+	if newest > c.storedStep() && !hasTried {
 		holders = r.chooseStorers(c, holders)
 		r.storeState(c, holders, history.StoringForCancel(newest, holders))
 		return

@@ -97,12 +97,20 @@ def find_object(text: str) -> object:
     return id(found) if text.startswith(ADDRESS) else found.detach()
 
 
+def list_values(container: Any) -> Any:
+    """A subclass of dict may have a view that cannot be reversed, as Matplotlib's rcParams does."""
+    if not isinstance(container, dict):
+        return container
+    values = container.values()
+    return values if hasattr(values, "__reversed__") else dict.values(container)
+
+
 def list_tensors_in(value: Any, levels: int = 3) -> Iterator[torch.Tensor]:
     """Of a long container it searches the end."""
     if is_plain_tensor(value):
         yield value
     elif levels and issubclass(type(value), (list, tuple, dict)):
-        parts = reversed(value.values() if isinstance(value, dict) else value)
+        parts = reversed(list_values(value))
         inner = functools.partial(list_tensors_in, levels=levels - 1)
         for _, part in zip(range(MAX_PARTS), parts, strict=False):
             if type(part) in (int, float) and not isinstance(value, dict) and len(value) > 16:

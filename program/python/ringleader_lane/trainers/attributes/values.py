@@ -18,6 +18,7 @@ from ...core.fingerprint import checksum
 from ...usercode.clocks import MARKING, PLAIN, READINGS
 from ...usercode.hidden import describe_array
 from .constants import spell_constant
+from .object_names import list_values
 from .placeholders import is_placeholder
 
 SCALARS = (type(None), bool, int, float, str, bytes)
@@ -84,7 +85,7 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> object
 
 
 def describe_parts(value: Any, known: Collection[int], depth: int) -> object:
-    parts = value.values() if isinstance(value, dict) else value
+    parts = list_values(value)
     last = () if isinstance(value, (set, frozenset)) or len(value) <= SAMPLED else reversed(parts)
     ends = [*itertools.islice(parts, SAMPLED), *itertools.islice(last, SAMPLED)]
     whole = []
