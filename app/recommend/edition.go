@@ -25,7 +25,8 @@ type places struct {
 	data, digest string
 	model        string   // run or checkpoint; empty: none
 	rankers      []string // the same for each arm
-	listing      string   // dataset.Meta.GrowthKey, which the digest does not cover
+	arms         armSet
+	listing      string // dataset.Meta.GrowthKey, which the digest does not cover
 	// A data set opens without the files of its entry times, which a copy may bring later.
 	missingFiles string
 }
@@ -79,18 +80,26 @@ func followPlace(place string) (string, error) {
 	if err != nil || named == "" || strings.Contains(named, "\n") {
 		return "", exitcode.With(exitcode.Input, errors.Join(fmt.Errorf("%s: want a folder, or a file with one path or URL", place), err))
 	}
+	return resolveFrom(filepath.Dir(path), named), nil
+}
+
+// resolveFrom returns the place that a file in a folder names.
+func resolveFrom(dir, named string) string {
 	if strings.Contains(named, "://") || filepath.IsAbs(named) {
-		return named, nil
+		return named
 	}
-	return filepath.Join(filepath.Dir(path), named), nil
+	return filepath.Join(dir, named)
 }
 
 func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
+	if p.arms, err = e.options.readArms(); err != nil {
+		return p, err
+	}
 	errs := make([]error, 2)
 	p.data, errs[0] = followPlace(e.options.Data)
 	p.model, errs[1] = followPlace(e.options.Checkpoint)
-	for _, run := range e.options.rankers {
-		place, err := followPlace(run)
+	for _, a := range p.arms.Arms {
+		place, err := followPlace(a.Ranker)
 		p.rankers, errs = append(p.rankers, place), append(errs, err)
 	}
 	if err := cmp.Or(errs...); err != nil {
@@ -177,7 +186,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 			return nil, next.model.nameFlag(err)
 		}
 	}
-	late := !o.hasRanker() && !first.Job.What.HasProgram()
+	late := first != nil && !p.arms.hasRanker() && !first.Job.What.HasProgram()
 	if next.data, err = openPresent(ctx, e.opener, p.data, o.AsOf, late); err != nil {
 		return nil, err
 	}
@@ -188,13 +197,19 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 	}()
 	next.Data, next.AsOfMS, next.digest = next.data.Dataset, next.data.asOfMS, next.data.digest
 	next.Stored = next.data.stored
-	if o.hasRanker() {
+	if p.arms.hasRanker() {
 		if err := next.Data.UseKeptRequests(ctx); err != nil {
 			return nil, open.WithStoreCode(fmt.Errorf("--data %s: %w", o.Data, err))
 		}
 	}
 	if err := e.checkData(next); err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", o.Data, err))
+	}
+	if next.Experiment, err = p.arms.makeDesign(); err != nil {
+		return nil, err
+	}
+	if next.Policies, err = p.arms.makePolicies(next.Data); err != nil {
+		return nil, err
 	}
 	if first != nil {
 		if err := e.addModel(ctx, next, first); err != nil {
@@ -206,7 +221,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 		if run == "" {
 			continue
 		}
-		next.rankers[arm] = &modelSource{opener: e.followingOpener(), flag: o.nameRankerFlag(arm), runURL: run, data: next.Data, ranker: true, warn: e.warn}
+		next.rankers[arm] = &modelSource{opener: e.followingOpener(), flag: p.arms.nameRankerFlag(arm), runURL: run, data: next.Data, ranker: true, warn: e.warn}
 		if next.Rankers[arm], err = next.rankers[arm].loadFirst(ctx); err != nil {
 			return nil, err
 		}
@@ -224,7 +239,7 @@ func (e *editions) followingOpener() open.Opener {
 // checkData refuses a data set that lacks what the ranker needs, or most of what the server has.
 func (e *editions) checkData(next *edition) error {
 	m := next.Data.Meta()
-	if e.options.hasRanker() && m.Ranking == nil {
+	if next.arms.hasRanker() && m.Ranking == nil {
 		return errors.New("it has no ranking requests, from which the counters of --ranker come; import it with --requests, or add pages with `data add --served`")
 	}
 	if e.current == nil {
@@ -237,7 +252,7 @@ func (e *editions) checkData(next *edition) error {
 		return fmt.Errorf("it has %d users and %d items, and the server has %d and %d; "+
 			"want a data set with the whole log, from `ringleader data add`, or a new server", m.Users, m.Items, old.Users, offered)
 	}
-	if e.options.hasRanker() && !slices.Equal(m.Ranking.Labels, old.Ranking.Labels) {
+	if next.arms.hasRanker() && e.current.arms.hasRanker() && !slices.Equal(m.Ranking.Labels, old.Ranking.Labels) {
 		return fmt.Errorf("it has the labels %q; want %q, or a new server", m.Ranking.Labels, old.Ranking.Labels)
 	}
 	return nil

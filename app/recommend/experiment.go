@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/app/open"
@@ -19,48 +18,6 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/recommender/experiment"
 )
-
-// NoRanker is the run of an arm without a ranker.
-const NoRanker = "none"
-
-// readArms checks the flags of an experiment, and sets o.design and o.rankers.
-func (o *ServeOptions) readArms() (err error) {
-	switch {
-	case o.Experiment == "" && len(o.Arms)+len(o.ArmShares) > 0:
-		return errors.New("--arm, --arm-share: want them with --experiment NAME, from which each user's arm is drawn")
-	case o.Experiment == "":
-		o.rankers = []string{o.Ranker}
-		return nil
-	case o.Ranker != "":
-		return fmt.Errorf("--ranker %s: want none with --experiment; give each ranker as --arm NAME=RUN", o.Ranker)
-	}
-	var names []string
-	o.rankers = nil
-	for _, arm := range o.Arms {
-		name, run, _ := strings.Cut(arm, "=")
-		if run == "" {
-			return fmt.Errorf("--arm %s: want NAME=RUN, or NAME=%s for an arm without a ranker", arm, NoRanker)
-		} else if run == NoRanker {
-			run = ""
-		}
-		names, o.rankers = append(names, name), append(o.rankers, run)
-	}
-	if o.design, err = experiment.NewDesign(o.Experiment, names, o.ArmShares); err != nil {
-		return fmt.Errorf("--experiment, --arm, --arm-share: %w", err)
-	}
-	return nil
-}
-
-// hasRanker tells whether any arm has a ranker. It needs readArms.
-func (o *ServeOptions) hasRanker() bool { return strings.Join(o.rankers, "") != "" }
-
-// nameRankerFlag returns the beginning of the flag that names an arm's ranker.
-func (o *ServeOptions) nameRankerFlag(arm int) string {
-	if o.design == nil {
-		return "--ranker "
-	}
-	return "--arm " + o.design.Arms[arm].Name + "="
-}
 
 // OpenServed opens a served log for reading. The caller closes its store.
 func OpenServed(ctx context.Context, stores open.Stores, url string) (l *join.Log, err error) {

@@ -50,7 +50,8 @@ func (o *RecommendOptions) checkOptions() error {
 // show.
 func Recommend(ctx context.Context, opener open.Opener, o RecommendOptions, warn io.Writer, show *progress.Display) (report *serving.ListReport, err error) {
 	share, shares, err := parsePart(o.Part)
-	if err := cmp.Or(err, o.checkOptions(), o.Models.readArms()); err != nil {
+	_, armsErr := o.Models.readArms()
+	if err := cmp.Or(err, o.checkOptions(), armsErr); err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
 	lists := serving.ListOptions{PartUsers: o.PartUsers, Share: share, Shares: shares}
@@ -84,7 +85,8 @@ func Recommend(ctx context.Context, opener open.Opener, o RecommendOptions, warn
 // nameRequestFlag adds the flag to an error that begins with a field of the request.
 func nameRequestFlag(err error) error {
 	field, _, _ := strings.Cut(err.Error(), " ")
-	if field != "surface" && field != "skip_actions" {
+	field, _, _ = strings.Cut(field, ".")
+	if !slices.Contains([]string{"surface", "skip_actions", "limit"}, field) {
 		return err
 	}
 	return fmt.Errorf("--%s: %w", strings.ReplaceAll(field, "_", "-"), err)
@@ -144,12 +146,15 @@ func (o *RecommendOptions) listSettings(e *edition, options *server.Options, lis
 		"blocked-items": fingerprint(items...),
 		"blocked-users": fingerprint(users...),
 	}
+	if limit := o.Request.Limit; limit != nil {
+		settings["limit"] = fmt.Sprintf("%s=%d", limit.Category, limit.Items)
+	}
 	if key := e.Data.HiddenKey(); key != "" {
 		settings["erased users"] = key
 	}
 	if ranker := e.Rankers[0]; ranker != nil {
 		settings["ranker"] = ranker.State.String()
-		settings["rank-by"] = fmt.Sprint(options.RankBy)
+		settings["rank-by"] = options.Policies[0].RankBy.String()
 		settings["surface"] = o.Request.Surface
 		settings["clock"] = string(lister.Clock())
 	}

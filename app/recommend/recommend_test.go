@@ -127,3 +127,22 @@ func TestPartsOfLists(t *testing.T) {
 		}
 	}
 }
+
+func TestListsWithLimit(t *testing.T) {
+	o := newRecommendOptions(t)
+	o.Models.TowersOnly = true
+	o.Request = server.Request{Count: 4, Limit: &server.Limit{Category: "interest", Items: 1}}
+	report, err := Recommend(t.Context(), opener, o, io.Discard, nil)
+	noError(t, err)
+	const topics = 5 // the synthetic items take turns
+	seen := map[string]bool{}
+	for _, row := range readLists(t, o.Out) {
+		var item int
+		_, err := fmt.Sscanf(row.Item, "item%d", &item)
+		noError(t, err)
+		seen[fmt.Sprint(row.User, " ", item%topics)] = true
+	}
+	if len(seen) != 4*80 {
+		t.Errorf("the lists have %d pairs of a user and a topic, want 4 for each of 80 users: %+v", len(seen), report)
+	}
+}

@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"net"
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -21,7 +19,6 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 	"github.com/ringleader-dev/ringleader/internal/weblisten"
-	"github.com/ringleader-dev/ringleader/recommender/experiment"
 	"github.com/ringleader-dev/ringleader/recommender/model"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 	"github.com/ringleader-dev/ringleader/worker/device"
@@ -33,7 +30,7 @@ type ServeOptions struct {
 	Checkpoint string // of the model that finds items, or its run; empty: requests name the items
 	Data       string
 	Ranker     string // checkpoint of a ranking model, or its run; empty: none
-	RankBy     string // LABEL=WEIGHT,...; empty: the first label
+	RankBy     string // see server.ParseRankBy; empty: the first label
 	AsOf       string // end, cut, or a time
 	TowersOnly bool   // no terms for repeats, related items and trends
 	Index      bool   // search approximately
@@ -65,10 +62,11 @@ type ServeOptions struct {
 	// NAME=RUN, and each of ArmShares NAME=PERCENT.
 	Experiment      string
 	Arms, ArmShares []string
+	Explore         float64 // the share of the places that go to the least-shown items
+	// ArmsFile has the experiment, the arms and their policies, in place of those flags.
+	ArmsFile string
 
-	url     string             // of the server
-	design  *experiment.Design // nil without an experiment
-	rankers []string           // the run of each arm; empty for one without a ranker
+	url string // of the server
 }
 
 // Serve answers requests for recommendations until ctx ends. ready is called with the URL of the
@@ -77,8 +75,13 @@ func Serve(ctx context.Context, opener open.Opener, o ServeOptions, log *slog.Lo
 	if err := o.Score.check(); err != nil {
 		return err
 	}
-	if err := o.readArms(); err != nil {
-		return exitcode.With(exitcode.Usage, err)
+	arms, err := o.readArms()
+	if err != nil {
+		return err
+	}
+	if o.Checkpoint == "" && !arms.hasRanker() && o.Served == "" {
+		return exitcode.With(exitcode.Usage,
+			errors.New("--checkpoint, --ranker: want a model that finds items, a ranking model that sorts them, or both; or --served, to log candidates in their order"))
 	}
 	l, password, err := openServer(&o, log)
 	if err != nil {
@@ -136,9 +139,6 @@ func (o *ServeOptions) checkActions() (password string, _ error) {
 
 // checkLists checks the flags that shape the lists, before the slow work begins.
 func (o *ServeOptions) checkLists() error {
-	if !o.hasRanker() && o.RankBy != "" {
-		return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: want none without --ranker", o.RankBy))
-	}
 	if !slices.Contains([]server.Clock{"", server.AutoClock, server.WallClock, server.DataClock}, o.Clock) {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("--clock %s: want auto, wall or data", o.Clock))
 	}
@@ -185,15 +185,11 @@ func (o *ServeOptions) useModels(ctx context.Context, opener open.Opener, warn i
 	defer func() { err = errors.Join(err, e.current.close()) }()
 	first := e.current
 	options := server.Options{
-		Data: first.Data, Stored: first.Stored, AsOfMS: first.AsOfMS, Model: first.Model, Rankers: first.Rankers, Experiment: o.design, Clock: o.chooseClock(),
+		Data: first.Data, Stored: first.Stored, AsOfMS: first.AsOfMS, Model: first.Model, Rankers: first.Rankers,
+		Experiment: first.Experiment, Policies: first.Policies, Clock: o.chooseClock(),
 		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload, Index: o.Index,
 		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, BlockedItems: o.BlockedItems, BlockedUsers: o.BlockedUsers,
 		Actions: o.Actions, ActionsMiB: o.ActionsMiB,
-	}
-	if o.hasRanker() {
-		if options.RankBy, err = parseWeights(o.RankBy, first.Data.Meta().Ranking.Labels); err != nil {
-			return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: %w", o.RankBy, err))
-		}
 	}
 	return use(e, options)
 }
@@ -219,32 +215,6 @@ func (o *ServeOptions) openHost(dev device.Device) (device.Device, model.Placeme
 	return host, p, err
 }
 
-// parseWeights reads the weights of labels from LABEL=WEIGHT,... The default is the first label.
-func parseWeights(text string, labels []string) ([]float64, error) {
-	weights := make([]float64, len(labels))
-	if text == "" {
-		weights[0] = 1
-		return weights, nil
-	}
-	for part := range strings.SplitSeq(text, ",") {
-		label, number, given := strings.Cut(part, "=")
-		i := slices.Index(labels, label)
-		if i < 0 {
-			return nil, fmt.Errorf("label %q: want one of %s", label, strings.Join(labels, ", "))
-		}
-		weights[i] = 1
-		if !given {
-			continue
-		}
-		w, err := strconv.ParseFloat(number, 64)
-		if err != nil || math.IsNaN(w) || math.IsInf(w, 0) {
-			return nil, fmt.Errorf("weight %q of %s: want a number", number, label)
-		}
-		weights[i] = w
-	}
-	return weights, nil
-}
-
 // openServer checks the flags of the server and opens its port. Other machines can reach the server
 // only with TLS and a password.
 func openServer(o *ServeOptions, log *slog.Logger) (l net.Listener, password string, err error) {
@@ -259,9 +229,6 @@ func openServer(o *ServeOptions, log *slog.Logger) (l net.Listener, password str
 	}
 	if o.Deadline <= 0 || o.Reload < 0 || o.Drain < 0 {
 		return nil, "", usage("--deadline %v, --reload %v, --drain %v: want a positive time, and no negative times", o.Deadline, o.Reload, o.Drain)
-	}
-	if o.Checkpoint == "" && !o.hasRanker() {
-		return nil, "", usage("--checkpoint, --ranker: want a model that finds items, a ranking model that sorts them, or both")
 	}
 	if o.Checkpoint == "" && o.Embeddings != "" {
 		return nil, "", usage("--embeddings %s: want the run of their model too", o.Embeddings)

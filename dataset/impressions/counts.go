@@ -95,6 +95,22 @@ func (c *ItemCounts) MostShown(n int, timeMS int64) []int32 {
 	return items[:min(n, len(items))]
 }
 
+// CountShown returns the impressions of some items before a time.
+func (l *Log) CountShown(ctx context.Context, ids []string, timeMS int64) ([]float64, error) {
+	counts, err := l.CountItems(ctx, timeMS)
+	if err != nil {
+		return nil, err
+	}
+	shown := make([]float64, len(ids))
+	for own, id := range ids {
+		if item, found := l.items()[id]; found {
+			count, _ := counts.shown.timelineOf(item).readBefore(hourOf(timeMS))
+			shown[own] = float64(count)
+		}
+	}
+	return shown, nil
+}
+
 // AppendRates appends the share of an item's impressions with each label, before the day of a time.
 // Each is drawn towards its average.
 func (c *ItemCounts) AppendRates(rates []float32, item int32, timeMS int64, averages []float64) []float32 {

@@ -42,6 +42,7 @@ type UserGroup struct {
 	// Actions are all that a user has posted from the first page on, also with items that no page
 	// has shown. EarlierActions are from before the experiment.
 	Actions, EarlierActions int64
+	Value, EarlierValue     float64 // the sums of these actions' values
 	// Of the pages whose window has closed, a user has seen Impressions items. Labelled of them
 	// have got the label.
 	Impressions, Labelled int64

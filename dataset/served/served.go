@@ -54,10 +54,25 @@ type Page struct {
 	Items    []string // in the order of the answer
 	Scores   []float64
 	Features []NamedFeature // each with one value, or with one for each item
+	// Placings says how each item has got its place. nil: all by their scores, without chance.
+	Placings []Placing
 
 	receipt
 	lostRows int64 // that the server has dropped since its last page
 }
+
+// Placing says how an item has got its place.
+type Placing struct {
+	By string // ByPin or ByExploration; empty: its score
+	// Probability is that of this choice for the place, given the choices for the places before it.
+	Probability float64
+}
+
+// The values of Placing.By.
+const (
+	ByPin         = "pin"
+	ByExploration = "exploration"
+)
 
 // receipt says when a writer has got a page or an action.
 type receipt struct {
@@ -77,6 +92,7 @@ type Action struct {
 	Request                   string // of the page on which it happened; may be empty
 	TimeMS                    int64
 	Duration                  float32
+	Value                     float64 // such as the revenue; 0: none
 
 	receipt
 }

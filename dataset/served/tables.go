@@ -2,6 +2,7 @@ package served
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -69,6 +70,7 @@ func encodeActions(rows []*Action) ([]byte, error) {
 		table.OptionalTextField("action", func(i int) string { return rows[i].Type }),
 		table.OptionalTextField("surface", func(i int) string { return rows[i].Surface }),
 		table.NumberField("duration", func(i int) float32 { return rows[i].Duration }),
+		table.DoubleField("value", func(i int) float64 { return cmp.Or(rows[i].Value, math.NaN()) }),
 		table.OptionalTextField("request", func(i int) string { return rows[i].Request }),
 		table.Int64Field("received_us", func(i int) int64 { return rows[i].receivedUS }),
 		table.Int64Field("sequence", func(i int) int64 { return rows[i].sequence }))
@@ -85,6 +87,13 @@ func (p *Page) listNulls(place int) string {
 		}
 	}
 	return strings.Join(names, NullSeparator)
+}
+
+func (p *Page) findPlacing(place int) Placing {
+	if p.Placings == nil {
+		return Placing{Probability: 1}
+	}
+	return p.Placings[place]
 }
 
 func encodePages(pages []*Page) ([]byte, error) {
@@ -117,6 +126,8 @@ func encodePages(pages []*Page) ([]byte, error) {
 		table.OptionalTextField("item", func(i int) string { return page(i).Items[placeOf[i]] }),
 		table.Int32Field("position", func(i int) int32 { return int32(placeOf[i] + 1) }),
 		table.DoubleField("score", func(i int) float64 { return page(i).Scores[placeOf[i]] }),
+		table.OptionalTextField("placed_by", func(i int) string { return page(i).findPlacing(placeOf[i]).By }),
+		table.DoubleField("probability", func(i int) float64 { return page(i).findPlacing(placeOf[i]).Probability }),
 		table.OptionalTextField("experiment", func(i int) string { return page(i).Experiment }),
 		table.OptionalTextField("shares", func(i int) string { return page(i).Shares }),
 		table.OptionalTextField("arm", func(i int) string { return page(i).Arm }),

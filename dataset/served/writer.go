@@ -84,7 +84,7 @@ func (w *Writer) AddPage(p *Page) {
 	if len(p.Items) == 0 {
 		return
 	}
-	size := 256 + len(p.Request) + len(p.User) + len(p.Surface) + measureTexts(p.Items) + 8*len(p.Scores)
+	size := 256 + len(p.Request) + len(p.User) + len(p.Surface) + measureTexts(p.Items) + 8*len(p.Scores) + 24*len(p.Placings)
 	for i := range p.Features {
 		f := &p.Features[i]
 		size += 80 + len(f.Name) + 8*len(f.Numbers) + measureTexts(f.Texts)

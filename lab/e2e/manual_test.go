@@ -105,6 +105,10 @@ var manualPages = []manualPage{
 	},
 	{path: "docs/guides/recommender/ranking.md", python: pythontest.NumPy, want: []string{`HIT@3`, `"labels"`, `"default_features"`}},
 	{
+		path: "docs/guides/recommender/pages.md", python: pythontest.NumPy,
+		want: []string{`"items":\[\{"item":"s3","score":0\},\{"item":"s7"`, `"placed_by":"pin"`, `value of buy\n.*\nmoney .*\+\d+\.\d % \(\+[^)]*\)\n`},
+	},
+	{
 		path: "docs/guides/recommender/daily.md", python: pythontest.NumPy,
 		before: haveDays, after: curlServer, want: []string{`"items": ?\[`},
 	},

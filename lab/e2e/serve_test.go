@@ -237,8 +237,8 @@ func TestServerPage(t *testing.T) {
 	slowtest.Mark(t)
 	browser := findBrowser(t)
 	run, _ := runLocal(t, writeJob(t, 15))
-	url := startServer(t, "--checkpoint", run, "--data", dataURL(t, run))
-	for _, choice := range []string{"", "?user=user000001&add=item000003&new=1&find=item", "?user=unknown"} {
+	url := startServer(t, "--checkpoint", run, "--data", dataURL(t, run), "--explore", "0.3")
+	for _, choice := range []string{"", "?user=user000001&add=item000003&new=1&find=item&pins=item000005=2,gone=3", "?user=unknown"} {
 		answer, err := http.Get(url + choice)
 		noError(t, err)
 		page, err := io.ReadAll(answer.Body)

@@ -41,6 +41,8 @@ type RecommendRequest struct {
 	TimeMs        int64                  `protobuf:"varint,13,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`                                                                // of the request, for the ranker; 0: the server's clock
 	Request       string                 `protobuf:"bytes,14,opt,name=request,proto3" json:"request,omitempty"`                                                                             // id under which the page is logged; empty: the server makes one
 	Arm           string                 `protobuf:"bytes,15,opt,name=arm,proto3" json:"arm,omitempty"`                                                                                     // of the experiment; empty: the user's own
+	Pins          []*Pin                 `protobuf:"bytes,16,rep,name=pins,proto3" json:"pins,omitempty"`
+	Limit         *Limit                 `protobuf:"bytes,17,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,126 @@ func (x *RecommendRequest) GetArm() string {
 	return ""
 }
 
+func (x *RecommendRequest) GetPins() []*Pin {
+	if x != nil {
+		return x.Pins
+	}
+	return nil
+}
+
+func (x *RecommendRequest) GetLimit() *Limit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+// Pin puts an item at a place of the page, unless the item is blocked, retired or filtered out.
+type Pin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Item          string                 `protobuf:"bytes,1,opt,name=item,proto3" json:"item,omitempty"`
+	Place         int32                  `protobuf:"varint,2,opt,name=place,proto3" json:"place,omitempty"` // from 1
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pin) Reset() {
+	*x = Pin{}
+	mi := &file_servingpb_serving_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pin) ProtoMessage() {}
+
+func (x *Pin) ProtoReflect() protoreflect.Message {
+	mi := &file_servingpb_serving_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pin.ProtoReflect.Descriptor instead.
+func (*Pin) Descriptor() ([]byte, []int) {
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Pin) GetItem() string {
+	if x != nil {
+		return x.Item
+	}
+	return ""
+}
+
+func (x *Pin) GetPlace() int32 {
+	if x != nil {
+		return x.Place
+	}
+	return 0
+}
+
+// Limit bounds the items of a page that have the same value of a category.
+type Limit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Category      string                 `protobuf:"bytes,1,opt,name=category,proto3" json:"category,omitempty"` // a feature of the request or of the catalogue, or "interest"
+	Items         int32                  `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Limit) Reset() {
+	*x = Limit{}
+	mi := &file_servingpb_serving_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limit) ProtoMessage() {}
+
+func (x *Limit) ProtoReflect() protoreflect.Message {
+	mi := &file_servingpb_serving_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limit.ProtoReflect.Descriptor instead.
+func (*Limit) Descriptor() ([]byte, []int) {
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Limit) GetCategory() string {
+	if x != nil {
+		return x.Category
+	}
+	return ""
+}
+
+func (x *Limit) GetItems() int32 {
+	if x != nil {
+		return x.Items
+	}
+	return 0
+}
+
 type AddActionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
@@ -191,7 +313,7 @@ type AddActionsRequest struct {
 
 func (x *AddActionsRequest) Reset() {
 	*x = AddActionsRequest{}
-	mi := &file_servingpb_serving_proto_msgTypes[1]
+	mi := &file_servingpb_serving_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +325,7 @@ func (x *AddActionsRequest) String() string {
 func (*AddActionsRequest) ProtoMessage() {}
 
 func (x *AddActionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[1]
+	mi := &file_servingpb_serving_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +338,7 @@ func (x *AddActionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddActionsRequest.ProtoReflect.Descriptor instead.
 func (*AddActionsRequest) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{1}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AddActionsRequest) GetUser() string {
@@ -250,7 +372,7 @@ type AddActionsResponse struct {
 
 func (x *AddActionsResponse) Reset() {
 	*x = AddActionsResponse{}
-	mi := &file_servingpb_serving_proto_msgTypes[2]
+	mi := &file_servingpb_serving_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -262,7 +384,7 @@ func (x *AddActionsResponse) String() string {
 func (*AddActionsResponse) ProtoMessage() {}
 
 func (x *AddActionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[2]
+	mi := &file_servingpb_serving_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -275,7 +397,7 @@ func (x *AddActionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddActionsResponse.ProtoReflect.Descriptor instead.
 func (*AddActionsResponse) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{2}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AddActionsResponse) GetAccepted() int32 {
@@ -309,7 +431,7 @@ type Feature struct {
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_servingpb_serving_proto_msgTypes[3]
+	mi := &file_servingpb_serving_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +443,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[3]
+	mi := &file_servingpb_serving_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +456,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{3}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Feature) GetValue() isFeature_Value {
@@ -417,7 +539,7 @@ type NumberList struct {
 
 func (x *NumberList) Reset() {
 	*x = NumberList{}
-	mi := &file_servingpb_serving_proto_msgTypes[4]
+	mi := &file_servingpb_serving_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +551,7 @@ func (x *NumberList) String() string {
 func (*NumberList) ProtoMessage() {}
 
 func (x *NumberList) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[4]
+	mi := &file_servingpb_serving_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +564,7 @@ func (x *NumberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberList.ProtoReflect.Descriptor instead.
 func (*NumberList) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{4}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NumberList) GetValues() []float64 {
@@ -461,7 +583,7 @@ type TextList struct {
 
 func (x *TextList) Reset() {
 	*x = TextList{}
-	mi := &file_servingpb_serving_proto_msgTypes[5]
+	mi := &file_servingpb_serving_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +595,7 @@ func (x *TextList) String() string {
 func (*TextList) ProtoMessage() {}
 
 func (x *TextList) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[5]
+	mi := &file_servingpb_serving_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +608,7 @@ func (x *TextList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextList.ProtoReflect.Descriptor instead.
 func (*TextList) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{5}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TextList) GetValues() []string {
@@ -505,7 +627,7 @@ type ItemList struct {
 
 func (x *ItemList) Reset() {
 	*x = ItemList{}
-	mi := &file_servingpb_serving_proto_msgTypes[6]
+	mi := &file_servingpb_serving_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +639,7 @@ func (x *ItemList) String() string {
 func (*ItemList) ProtoMessage() {}
 
 func (x *ItemList) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[6]
+	mi := &file_servingpb_serving_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +652,7 @@ func (x *ItemList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemList.ProtoReflect.Descriptor instead.
 func (*ItemList) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{6}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ItemList) GetItems() []string {
@@ -548,13 +670,14 @@ type Action struct {
 	Surface       string                 `protobuf:"bytes,4,opt,name=surface,proto3" json:"surface,omitempty"`
 	Duration      float32                `protobuf:"fixed32,5,opt,name=duration,proto3" json:"duration,omitempty"` // seconds
 	Request       string                 `protobuf:"bytes,6,opt,name=request,proto3" json:"request,omitempty"`     // id of the page on which the user has acted, for the served log
+	Value         float64                `protobuf:"fixed64,7,opt,name=value,proto3" json:"value,omitempty"`       // such as the revenue, for the served log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Action) Reset() {
 	*x = Action{}
-	mi := &file_servingpb_serving_proto_msgTypes[7]
+	mi := &file_servingpb_serving_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +689,7 @@ func (x *Action) String() string {
 func (*Action) ProtoMessage() {}
 
 func (x *Action) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[7]
+	mi := &file_servingpb_serving_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +702,7 @@ func (x *Action) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Action.ProtoReflect.Descriptor instead.
 func (*Action) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{7}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Action) GetItem() string {
@@ -624,6 +747,13 @@ func (x *Action) GetRequest() string {
 	return ""
 }
 
+func (x *Action) GetValue() float64 {
+	if x != nil {
+		return x.Value
+	}
+	return 0
+}
+
 type RecommendResponse struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
 	Items                []*Recommendation      `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`                                   // best first
@@ -642,13 +772,14 @@ type RecommendResponse struct {
 	Experiment           string                 `protobuf:"bytes,14,opt,name=experiment,proto3" json:"experiment,omitempty"`
 	Arm                  string                 `protobuf:"bytes,15,opt,name=arm,proto3" json:"arm,omitempty"`
 	IgnoredFeatures      []string               `protobuf:"bytes,16,rep,name=ignored_features,json=ignoredFeatures,proto3" json:"ignored_features,omitempty"` // of the request, which the ranker does not read
+	DroppedPins          []string               `protobuf:"bytes,17,rep,name=dropped_pins,json=droppedPins,proto3" json:"dropped_pins,omitempty"`             // pinned items that the page may not have
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
 
 func (x *RecommendResponse) Reset() {
 	*x = RecommendResponse{}
-	mi := &file_servingpb_serving_proto_msgTypes[8]
+	mi := &file_servingpb_serving_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +791,7 @@ func (x *RecommendResponse) String() string {
 func (*RecommendResponse) ProtoMessage() {}
 
 func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[8]
+	mi := &file_servingpb_serving_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +804,7 @@ func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendResponse.ProtoReflect.Descriptor instead.
 func (*RecommendResponse) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{8}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RecommendResponse) GetItems() []*Recommendation {
@@ -788,6 +919,13 @@ func (x *RecommendResponse) GetIgnoredFeatures() []string {
 	return nil
 }
 
+func (x *RecommendResponse) GetDroppedPins() []string {
+	if x != nil {
+		return x.DroppedPins
+	}
+	return nil
+}
+
 type Recommendation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Item          string                 `protobuf:"bytes,1,opt,name=item,proto3" json:"item,omitempty"`
@@ -797,13 +935,14 @@ type Recommendation struct {
 	Because       []*Reason              `protobuf:"bytes,5,rep,name=because,proto3" json:"because,omitempty"`                                                                           // the nearest other items of the user's actions
 	FoundAt       int32                  `protobuf:"varint,6,opt,name=found_at,json=foundAt,proto3" json:"found_at,omitempty"`                                                           // place from 1 before the ranker sorted the items; 0 without a ranker
 	Labels        map[string]float64     `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"` // probability of each label, by the ranker
+	PlacedBy      string                 `protobuf:"bytes,8,opt,name=placed_by,json=placedBy,proto3" json:"placed_by,omitempty"`                                                         // "pin" or "exploration"; empty: its score
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recommendation) Reset() {
 	*x = Recommendation{}
-	mi := &file_servingpb_serving_proto_msgTypes[9]
+	mi := &file_servingpb_serving_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +954,7 @@ func (x *Recommendation) String() string {
 func (*Recommendation) ProtoMessage() {}
 
 func (x *Recommendation) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[9]
+	mi := &file_servingpb_serving_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +967,7 @@ func (x *Recommendation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recommendation.ProtoReflect.Descriptor instead.
 func (*Recommendation) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{9}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Recommendation) GetItem() string {
@@ -880,6 +1019,13 @@ func (x *Recommendation) GetLabels() map[string]float64 {
 	return nil
 }
 
+func (x *Recommendation) GetPlacedBy() string {
+	if x != nil {
+		return x.PlacedBy
+	}
+	return ""
+}
+
 type Reason struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Item          string                 `protobuf:"bytes,1,opt,name=item,proto3" json:"item,omitempty"`
@@ -892,7 +1038,7 @@ type Reason struct {
 
 func (x *Reason) Reset() {
 	*x = Reason{}
-	mi := &file_servingpb_serving_proto_msgTypes[10]
+	mi := &file_servingpb_serving_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +1050,7 @@ func (x *Reason) String() string {
 func (*Reason) ProtoMessage() {}
 
 func (x *Reason) ProtoReflect() protoreflect.Message {
-	mi := &file_servingpb_serving_proto_msgTypes[10]
+	mi := &file_servingpb_serving_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +1063,7 @@ func (x *Reason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reason.ProtoReflect.Descriptor instead.
 func (*Reason) Descriptor() ([]byte, []int) {
-	return file_servingpb_serving_proto_rawDescGZIP(), []int{10}
+	return file_servingpb_serving_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Reason) GetItem() string {
@@ -952,7 +1098,7 @@ var File_servingpb_serving_proto protoreflect.FileDescriptor
 
 const file_servingpb_serving_proto_rawDesc = "" +
 	"\n" +
-	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\x92\x05\n" +
+	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\xf6\x05\n" +
 	"\x10RecommendRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x127\n" +
 	"\aactions\x18\x02 \x03(\v2\x1d.ringleader.serving.v1.ActionR\aactions\x12\x14\n" +
@@ -971,10 +1117,18 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\bfeatures\x18\f \x03(\v25.ringleader.serving.v1.RecommendRequest.FeaturesEntryR\bfeatures\x12\x17\n" +
 	"\atime_ms\x18\r \x01(\x03R\x06timeMs\x12\x18\n" +
 	"\arequest\x18\x0e \x01(\tR\arequest\x12\x10\n" +
-	"\x03arm\x18\x0f \x01(\tR\x03arm\x1a[\n" +
+	"\x03arm\x18\x0f \x01(\tR\x03arm\x12.\n" +
+	"\x04pins\x18\x10 \x03(\v2\x1a.ringleader.serving.v1.PinR\x04pins\x122\n" +
+	"\x05limit\x18\x11 \x01(\v2\x1c.ringleader.serving.v1.LimitR\x05limit\x1a[\n" +
 	"\rFeaturesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x124\n" +
-	"\x05value\x18\x02 \x01(\v2\x1e.ringleader.serving.v1.FeatureR\x05value:\x028\x01\"z\n" +
+	"\x05value\x18\x02 \x01(\v2\x1e.ringleader.serving.v1.FeatureR\x05value:\x028\x01\"/\n" +
+	"\x03Pin\x12\x12\n" +
+	"\x04item\x18\x01 \x01(\tR\x04item\x12\x14\n" +
+	"\x05place\x18\x02 \x01(\x05R\x05place\"9\n" +
+	"\x05Limit\x12\x1a\n" +
+	"\bcategory\x18\x01 \x01(\tR\bcategory\x12\x14\n" +
+	"\x05items\x18\x02 \x01(\x05R\x05items\"z\n" +
 	"\x11AddActionsRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x127\n" +
 	"\aactions\x18\x02 \x03(\v2\x1d.ringleader.serving.v1.ActionR\aactions\x12\x18\n" +
@@ -994,14 +1148,15 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\bTextList\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\" \n" +
 	"\bItemList\x12\x14\n" +
-	"\x05items\x18\x01 \x03(\tR\x05items\"\x9d\x01\n" +
+	"\x05items\x18\x01 \x03(\tR\x05items\"\xb3\x01\n" +
 	"\x06Action\x12\x12\n" +
 	"\x04item\x18\x01 \x01(\tR\x04item\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x18\n" +
 	"\asurface\x18\x04 \x01(\tR\asurface\x12\x1a\n" +
 	"\bduration\x18\x05 \x01(\x02R\bduration\x12\x18\n" +
-	"\arequest\x18\x06 \x01(\tR\arequest\"\x9d\x04\n" +
+	"\arequest\x18\x06 \x01(\tR\arequest\x12\x14\n" +
+	"\x05value\x18\a \x01(\x01R\x05value\"\xc0\x04\n" +
 	"\x11RecommendResponse\x12;\n" +
 	"\x05items\x18\x01 \x03(\v2%.ringleader.serving.v1.RecommendationR\x05items\x12\x18\n" +
 	"\aactions\x18\x02 \x01(\x05R\aactions\x12#\n" +
@@ -1022,7 +1177,8 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"experiment\x18\x0e \x01(\tR\n" +
 	"experiment\x12\x10\n" +
 	"\x03arm\x18\x0f \x01(\tR\x03arm\x12)\n" +
-	"\x10ignored_features\x18\x10 \x03(\tR\x0fignoredFeatures\"\xba\x02\n" +
+	"\x10ignored_features\x18\x10 \x03(\tR\x0fignoredFeatures\x12!\n" +
+	"\fdropped_pins\x18\x11 \x03(\tR\vdroppedPins\"\xd7\x02\n" +
 	"\x0eRecommendation\x12\x12\n" +
 	"\x04item\x18\x01 \x01(\tR\x04item\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x01R\x05score\x12\x12\n" +
@@ -1030,7 +1186,8 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\x03had\x18\x04 \x01(\x05R\x03had\x127\n" +
 	"\abecause\x18\x05 \x03(\v2\x1d.ringleader.serving.v1.ReasonR\abecause\x12\x19\n" +
 	"\bfound_at\x18\x06 \x01(\x05R\afoundAt\x12I\n" +
-	"\x06labels\x18\a \x03(\v21.ringleader.serving.v1.Recommendation.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\a \x03(\v21.ringleader.serving.v1.Recommendation.LabelsEntryR\x06labels\x12\x1b\n" +
+	"\tplaced_by\x18\b \x01(\tR\bplacedBy\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"f\n" +
@@ -1059,43 +1216,47 @@ func file_servingpb_serving_proto_rawDescGZIP() []byte {
 	return file_servingpb_serving_proto_rawDescData
 }
 
-var file_servingpb_serving_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_servingpb_serving_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_servingpb_serving_proto_goTypes = []any{
 	(*RecommendRequest)(nil),   // 0: ringleader.serving.v1.RecommendRequest
-	(*AddActionsRequest)(nil),  // 1: ringleader.serving.v1.AddActionsRequest
-	(*AddActionsResponse)(nil), // 2: ringleader.serving.v1.AddActionsResponse
-	(*Feature)(nil),            // 3: ringleader.serving.v1.Feature
-	(*NumberList)(nil),         // 4: ringleader.serving.v1.NumberList
-	(*TextList)(nil),           // 5: ringleader.serving.v1.TextList
-	(*ItemList)(nil),           // 6: ringleader.serving.v1.ItemList
-	(*Action)(nil),             // 7: ringleader.serving.v1.Action
-	(*RecommendResponse)(nil),  // 8: ringleader.serving.v1.RecommendResponse
-	(*Recommendation)(nil),     // 9: ringleader.serving.v1.Recommendation
-	(*Reason)(nil),             // 10: ringleader.serving.v1.Reason
-	nil,                        // 11: ringleader.serving.v1.RecommendRequest.FeaturesEntry
-	nil,                        // 12: ringleader.serving.v1.Recommendation.LabelsEntry
+	(*Pin)(nil),                // 1: ringleader.serving.v1.Pin
+	(*Limit)(nil),              // 2: ringleader.serving.v1.Limit
+	(*AddActionsRequest)(nil),  // 3: ringleader.serving.v1.AddActionsRequest
+	(*AddActionsResponse)(nil), // 4: ringleader.serving.v1.AddActionsResponse
+	(*Feature)(nil),            // 5: ringleader.serving.v1.Feature
+	(*NumberList)(nil),         // 6: ringleader.serving.v1.NumberList
+	(*TextList)(nil),           // 7: ringleader.serving.v1.TextList
+	(*ItemList)(nil),           // 8: ringleader.serving.v1.ItemList
+	(*Action)(nil),             // 9: ringleader.serving.v1.Action
+	(*RecommendResponse)(nil),  // 10: ringleader.serving.v1.RecommendResponse
+	(*Recommendation)(nil),     // 11: ringleader.serving.v1.Recommendation
+	(*Reason)(nil),             // 12: ringleader.serving.v1.Reason
+	nil,                        // 13: ringleader.serving.v1.RecommendRequest.FeaturesEntry
+	nil,                        // 14: ringleader.serving.v1.Recommendation.LabelsEntry
 }
 var file_servingpb_serving_proto_depIdxs = []int32{
-	7,  // 0: ringleader.serving.v1.RecommendRequest.actions:type_name -> ringleader.serving.v1.Action
-	6,  // 1: ringleader.serving.v1.RecommendRequest.allowed:type_name -> ringleader.serving.v1.ItemList
-	6,  // 2: ringleader.serving.v1.RecommendRequest.candidates:type_name -> ringleader.serving.v1.ItemList
-	11, // 3: ringleader.serving.v1.RecommendRequest.features:type_name -> ringleader.serving.v1.RecommendRequest.FeaturesEntry
-	7,  // 4: ringleader.serving.v1.AddActionsRequest.actions:type_name -> ringleader.serving.v1.Action
-	4,  // 5: ringleader.serving.v1.Feature.numbers:type_name -> ringleader.serving.v1.NumberList
-	5,  // 6: ringleader.serving.v1.Feature.texts:type_name -> ringleader.serving.v1.TextList
-	9,  // 7: ringleader.serving.v1.RecommendResponse.items:type_name -> ringleader.serving.v1.Recommendation
-	10, // 8: ringleader.serving.v1.Recommendation.because:type_name -> ringleader.serving.v1.Reason
-	12, // 9: ringleader.serving.v1.Recommendation.labels:type_name -> ringleader.serving.v1.Recommendation.LabelsEntry
-	3,  // 10: ringleader.serving.v1.RecommendRequest.FeaturesEntry.value:type_name -> ringleader.serving.v1.Feature
-	0,  // 11: ringleader.serving.v1.RecommendService.Recommend:input_type -> ringleader.serving.v1.RecommendRequest
-	1,  // 12: ringleader.serving.v1.ActionService.AddActions:input_type -> ringleader.serving.v1.AddActionsRequest
-	8,  // 13: ringleader.serving.v1.RecommendService.Recommend:output_type -> ringleader.serving.v1.RecommendResponse
-	2,  // 14: ringleader.serving.v1.ActionService.AddActions:output_type -> ringleader.serving.v1.AddActionsResponse
-	13, // [13:15] is the sub-list for method output_type
-	11, // [11:13] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	9,  // 0: ringleader.serving.v1.RecommendRequest.actions:type_name -> ringleader.serving.v1.Action
+	8,  // 1: ringleader.serving.v1.RecommendRequest.allowed:type_name -> ringleader.serving.v1.ItemList
+	8,  // 2: ringleader.serving.v1.RecommendRequest.candidates:type_name -> ringleader.serving.v1.ItemList
+	13, // 3: ringleader.serving.v1.RecommendRequest.features:type_name -> ringleader.serving.v1.RecommendRequest.FeaturesEntry
+	1,  // 4: ringleader.serving.v1.RecommendRequest.pins:type_name -> ringleader.serving.v1.Pin
+	2,  // 5: ringleader.serving.v1.RecommendRequest.limit:type_name -> ringleader.serving.v1.Limit
+	9,  // 6: ringleader.serving.v1.AddActionsRequest.actions:type_name -> ringleader.serving.v1.Action
+	6,  // 7: ringleader.serving.v1.Feature.numbers:type_name -> ringleader.serving.v1.NumberList
+	7,  // 8: ringleader.serving.v1.Feature.texts:type_name -> ringleader.serving.v1.TextList
+	11, // 9: ringleader.serving.v1.RecommendResponse.items:type_name -> ringleader.serving.v1.Recommendation
+	12, // 10: ringleader.serving.v1.Recommendation.because:type_name -> ringleader.serving.v1.Reason
+	14, // 11: ringleader.serving.v1.Recommendation.labels:type_name -> ringleader.serving.v1.Recommendation.LabelsEntry
+	5,  // 12: ringleader.serving.v1.RecommendRequest.FeaturesEntry.value:type_name -> ringleader.serving.v1.Feature
+	0,  // 13: ringleader.serving.v1.RecommendService.Recommend:input_type -> ringleader.serving.v1.RecommendRequest
+	3,  // 14: ringleader.serving.v1.ActionService.AddActions:input_type -> ringleader.serving.v1.AddActionsRequest
+	10, // 15: ringleader.serving.v1.RecommendService.Recommend:output_type -> ringleader.serving.v1.RecommendResponse
+	4,  // 16: ringleader.serving.v1.ActionService.AddActions:output_type -> ringleader.serving.v1.AddActionsResponse
+	15, // [15:17] is the sub-list for method output_type
+	13, // [13:15] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_servingpb_serving_proto_init() }
@@ -1103,7 +1264,7 @@ func file_servingpb_serving_proto_init() {
 	if File_servingpb_serving_proto != nil {
 		return
 	}
-	file_servingpb_serving_proto_msgTypes[3].OneofWrappers = []any{
+	file_servingpb_serving_proto_msgTypes[5].OneofWrappers = []any{
 		(*Feature_Number)(nil),
 		(*Feature_Text)(nil),
 		(*Feature_Numbers)(nil),
@@ -1115,7 +1276,7 @@ func file_servingpb_serving_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_servingpb_serving_proto_rawDesc), len(file_servingpb_serving_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

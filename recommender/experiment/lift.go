@@ -19,8 +19,8 @@ type Lift struct {
 //
 // Of the n users of all arms whose figure is not 0, the busiest sqrt(n)/2 are capped. A cap hides
 // what these users gain, so it must matter less as more users make the intervals narrower.
-func findCap(arms [][]served.UserGroup, figure func(served.UserGroup) int64) int64 {
-	users, all := map[int64]int64{}, int64(0)
+func findCap[T int64 | float64](arms [][]served.UserGroup, figure func(served.UserGroup) T) T {
+	users, all := map[T]int64{}, int64(0)
 	for _, arm := range arms {
 		for _, g := range arm {
 			if x := figure(g); x > 0 {
@@ -110,6 +110,12 @@ func compareArms(convert func(served.UserGroup) unit, ofArm, ofControl []served.
 	if min(a.n, c.n) < leastCount || math.Round(min(a.n*a.x, c.n*c.x)) < leastCount {
 		return nil
 	}
+	return estimateLift(convert, ofArm, ofControl)
+}
+
+// estimateLift is compareArms for arms whose figures are positive.
+func estimateLift(convert func(served.UserGroup) unit, ofArm, ofControl []served.UserGroup) *Lift {
+	a, c := summarize(convert, ofArm), summarize(convert, ofControl)
 	slope := 0.0
 	if zz := a.zz + c.zz; zz > 0 {
 		slope = (a.rz + c.rz) / zz

@@ -45,6 +45,8 @@ type LabelReport struct {
 	Posted    int64 `json:"posted_actions"`
 	Unmatched int64 `json:"unmatched_actions"`
 	Cap       int64 `json:"cap"` // the most actions of one user that count in a lift
+	// ValueCap is the same for the sum of a user's values. It is 0 if no user has any.
+	ValueCap float64 `json:"value_cap,omitempty"`
 	// UsesEarlierActions says that the lifts are adjusted for actions before the experiment.
 	UsesEarlierActions bool `json:"uses_earlier_actions"`
 }
@@ -63,6 +65,8 @@ type Figure struct {
 	// are nil for the control, and if either arm has too few labels.
 	Lift     *Lift `json:"lift,omitempty"`
 	RateLift *Lift `json:"rate_lift,omitempty"`
+	// Value is nil if no user of any arm has a value.
+	Value *ValueFigure `json:"value,omitempty"`
 }
 
 // CanCompare tells whether a period has users in the control and in another arm.
@@ -125,6 +129,7 @@ func reportLabel(d *Design, w served.Window, arms [][]served.UserGroup) LabelRep
 		}
 		label.Arms = append(label.Arms, f)
 	}
+	label.addValues(arms)
 	return label
 }
 

@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -58,6 +59,9 @@ func (r *Report) ListNotes() (notes []string) {
 			add("The lift of %s counts at most %d actions of each user, so that a few busy users decide nothing. That leaves out %d of %d.",
 				l.Label, l.Cap, count-capped, count)
 		}
+		if slices.ContainsFunc(l.Arms, func(f Figure) bool { return f.Value != nil && f.Value.CappedSum != f.Value.Sum }) {
+			add("The lift of the value of %s counts at most %.2f for each user.", l.Label, l.ValueCap)
+		}
 		if l.Unmatched > 0 {
 			add("Of %d posted actions of %s, %d match no page, such as those from search. They count for their users, but in no rate.", l.Posted, l.Label, l.Unmatched)
 		}
@@ -94,15 +98,22 @@ func (r *Report) Print(w io.Writer) error {
 		for _, f := range l.Arms {
 			fmt.Fprintf(t, "%s\t%d\t%d\t%.4g\t%.4g\t%s\n", f.Arm, f.Users, f.Count, f.PerUser, f.Rate, f.RateLift)
 		}
+		if l.ValueCap > 0 {
+			fmt.Fprintf(t, "\nvalue of %s\tsum\tper user\n", printable.Escape(l.Label))
+			for _, f := range l.Arms {
+				fmt.Fprintf(t, "%s\t%.2f\t%.4f\n", f.Arm, f.Value.Sum, f.Value.PerUser)
+			}
+		}
 	}
 	fmt.Fprintf(t, "\nLift of the count per user over %s, with its 95 %% interval\n\tshare\tusers", r.Arms[0].Name)
-	for _, l := range r.Labels {
-		fmt.Fprintf(t, "\t%s", printable.Escape(l.Label))
+	columns := r.ListLifts()
+	for _, column := range columns {
+		fmt.Fprintf(t, "\t%s", printable.Escape(column.Name))
 	}
 	for i, arm := range r.Arms {
 		fmt.Fprintf(t, "\n%s\t%.4g %%\t%d", arm.Name, arm.Share, arm.Users)
-		for _, l := range r.Labels {
-			fmt.Fprintf(t, "\t%s", describeLift(i, l.Arms[i].Lift))
+		for _, column := range columns {
+			fmt.Fprintf(t, "\t%s", describeLift(i, column.Lifts[i]))
 		}
 	}
 	_ = t.Flush() // a strings.Builder returns no errors
@@ -132,10 +143,10 @@ var pageHTML string
 // HTML writes the report as one page without scripts and external resources.
 func (r *Report) HTML(w io.Writer) error {
 	widest := 0.01
-	for _, l := range r.Labels {
-		for _, f := range l.Arms {
-			if f.Lift != nil {
-				widest = max(widest, math.Abs(f.Lift.Interval[0]), math.Abs(f.Lift.Interval[1]))
+	for _, column := range r.ListLifts() {
+		for _, lift := range column.Lifts {
+			if lift != nil {
+				widest = max(widest, math.Abs(lift.Interval[0]), math.Abs(lift.Interval[1]))
 			}
 		}
 	}

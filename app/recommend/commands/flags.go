@@ -37,7 +37,7 @@ func addClockFlag(cmd *cobra.Command, clock *server.Clock) {
 func addRankerFlags(cmd *cobra.Command, o *recommend.ServeOptions) {
 	f := cmd.Flags()
 	f.Var(onlyRanker{&o.Ranker}, "ranker", "RUN: a ranking model (what.task: rank), which sorts the found items")
-	f.StringVar(&o.RankBy, "rank-by", "", "LABEL=WEIGHT,...: the ranker's score is the sum of the labels' probabilities with these weights (default: the first label of the data set)")
+	f.StringVar(&o.RankBy, "rank-by", "", "LABEL=WEIGHT,...: the ranker's score is the sum of the labels' probabilities with these weights; LABEL*NUMBER=WEIGHT also multiplies by a feature, such as buy*price=0.2 (default: the first label of the data set)")
 }
 
 // onlyRanker is the value of --ranker. Whoever repeats that flag expects both rankers to be used.

@@ -10,12 +10,14 @@ import (
 
 	"github.com/ringleader-dev/ringleader/app/cli"
 	"github.com/ringleader-dev/ringleader/app/recommend"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/recommender/serving"
+	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 )
 
 func newRecommend(env cli.Env) *cobra.Command {
 	var o recommend.RecommendOptions
-	var jsonFile string
+	var jsonFile, limit string
 	cmd := &cobra.Command{
 		Use:   "recommend",
 		Short: "Write every user's recommendations as Parquet files",
@@ -28,7 +30,10 @@ An interrupted run continues when the same command runs again. Lists of another
 model, data set or choice of flags need a new folder.`,
 		Example: "  ringleader recommend run --data shop --count 5 --skip-seen --out lists\n" +
 			"  ringleader recommend run --ranker ranking-run --data shop --out s3://bucket/lists/2026-03-01",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if o.Request.Limit, err = server.ParseLimit(limit); err != nil {
+				return exitcode.With(exitcode.Usage, fmt.Errorf("--limit: %w", err))
+			}
 			if o.Models.TowersOnly {
 				cli.NoteUnused(cmd, "with --towers-only", "score")
 			}
@@ -50,6 +55,7 @@ model, data set or choice of flags need a new folder.`,
 	f.IntVar(&o.Request.Count, "count", 10, "N: items in each list")
 	f.BoolVar(&o.Request.SkipSeen, "skip-seen", false, "leave out the items of the user's actions")
 	f.StringSliceVar(&o.Request.SkipActions, "skip-actions", nil, "TYPE,...: leave out the items on which the user has such an action")
+	f.StringVar(&limit, "limit", "", "CATEGORY=N: at most N items of a list have the same value of this category: interest, or with --ranker a feature of the catalogue")
 	f.StringVar(&o.Models.BlockedItems, "blocked-items", "", "FILE: ids of items to leave out of every list, one on each line")
 	f.StringVar(&o.Models.BlockedUsers, "blocked-users", "", "FILE: ids of users who get no list, one on each line")
 	addRankerFlags(cmd, &o.Models)

@@ -32,7 +32,9 @@ together. No request is lost.
 
 With --served, the server logs its answers and the posted actions, from which "data add"
 makes a ranker's training data. With --experiment, each user gets the ranker of one --arm,
-and "ringleader experiment" compares the arms.
+and "ringleader experiment" compares the arms. --arms reads the arms from a file
+instead, and follows its changes. With --served, the server needs no model: it then
+returns and logs the candidates in their order.
 
 Other machines can reach the server only with --tls-cert, --tls-key and
 --password-file.`,
@@ -45,7 +47,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 			if o.TowersOnly {
 				cli.NoteUnused(cmd, "with --towers-only", "score")
 			}
-			if o.Ranker == "" && len(o.Arms) == 0 {
+			if o.Ranker == "" && o.ArmsFile == "" && len(o.Arms) == 0 {
 				cli.NoteUnused(cmd, "without --ranker", "clock")
 			}
 			if o.Actions != "" {
@@ -68,6 +70,8 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.Experiment, "experiment", "", "NAME: assign each user to an --arm, by a hash of the user and this name")
 	f.Var(armList{&o.Arms}, "arm", "NAME=RUN: an arm with its ranker, or NAME=none for one without; the first arm is the control (repeatable)")
 	f.StringSliceVar(&o.ArmShares, "arm-share", nil, "NAME=PERCENT,...: the share of the users that an arm gets; arms without one divide the rest equally")
+	f.StringVar(&o.ArmsFile, "arms", "", "FILE: YAML with the experiment, and each arm's share, ranker, rank_by and explore; read again with --reload")
+	f.Float64Var(&o.Explore, "explore", 0, "SHARE: give this share of the places, such as 0.05, to the least-shown items that a request allows")
 	f.StringVar(&o.Listen, "listen", "127.0.0.1:7700", "HOST:PORT: address of the server")
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions of --data up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
 	addTowersFlag(cmd, &o.TowersOnly)

@@ -43,7 +43,7 @@ func NewTables(ctx context.Context, db *duck.Conn, work string, listing *Listing
 		`CREATE TABLE page_rows(file UBIGINT, sequence BIGINT, u VARCHAR, item VARCHAR, surface VARCHAR, "position" INTEGER, time_ms BIGINT,
 			null_features VARCHAR, writer VARCHAR, received_us BIGINT, request VARCHAR, experiment VARCHAR, shares VARCHAR, arm VARCHAR,
 			lost_rows BIGINT, failed_requests BIGINT)`,
-		"CREATE TABLE posted(u VARCHAR, item VARCHAR, time_ms BIGINT, action VARCHAR, request VARCHAR, received_us BIGINT)")
+		"CREATE TABLE posted(u VARCHAR, item VARCHAR, time_ms BIGINT, action VARCHAR, request VARCHAR, received_us BIGINT, value DOUBLE)")
 }
 
 // ReadDates adds the rows of the servers' files.
@@ -53,7 +53,9 @@ func (t *Tables) ReadDates(ctx context.Context, dates []Date) error {
 		return err
 	}
 	return t.listing.log.eachBatch(ctx, dates, served.ActionsDir, t.work, func(from string) error {
-		return t.db.Exec(ctx, `INSERT INTO posted SELECT "user", item, time_ms, action, request, received_us `+from)
+		// Files from before 0.15 have no value.
+		return t.db.Exec(ctx, `INSERT INTO posted SELECT "user", item, time_ms, action, request, received_us, value
+			FROM (SELECT * `+from+` UNION ALL BY NAME SELECT NULL::DOUBLE AS value WHERE false)`)
 	})
 }
 
@@ -128,12 +130,12 @@ func IsNullSQL(name string) string {
 // place of thousands of the servers' files.
 func (t *Tables) WriteCopy(ctx context.Context, dir string, date Date, path string) error {
 	// A fixed order gives the same bytes each time, which an upload needs to continue.
-	order := "ALL"
+	columns, order := "* EXCLUDE (value)", "ALL" // no label depends on a value
 	if dir == served.PagesDir {
-		order = `file, sequence, "position"`
+		columns, order = "*", `file, sequence, "position"`
 	}
-	return t.db.Exec(ctx, fmt.Sprintf("COPY (FROM %s WHERE time_ms >= %d AND time_ms < %d ORDER BY %s) TO %s (FORMAT parquet, COMPRESSION zstd)",
-		RowTables[dir], date.StartMS, date.StartMS+dayMS, order, duck.QuoteText(path)))
+	return t.db.Exec(ctx, fmt.Sprintf("COPY (SELECT %s FROM %s WHERE time_ms >= %d AND time_ms < %d ORDER BY %s) TO %s (FORMAT parquet, COMPRESSION zstd)",
+		columns, RowTables[dir], date.StartMS, date.StartMS+dayMS, order, duck.QuoteText(path)))
 }
 
 // ReadCopy adds the rows of a file from WriteCopy, whose Tables had the same wanted features.
@@ -172,12 +174,12 @@ func (t *Tables) FindAnswers(ctx context.Context, endMS int64) error {
 // date, so it has happened at any time from t to last_t.
 func actedSQL(isPosted, relation string) string {
 	return fmt.Sprintf(`SELECT %s AS u, %s AS i, time_ms AS t, time_ms + if(time_ms %% %d = 0, %[3]d - 1, 0) AS last_t,
-		action AS kind, request, %s AS is_posted, received_us FROM %s`, duck.WholeNumberSQL("u"), duck.WholeNumberSQL("item"), dayMS, isPosted, relation)
+		action AS kind, request, %s AS is_posted, received_us, value FROM %s`, duck.WholeNumberSQL("u"), duck.WholeNumberSQL("item"), dayMS, isPosted, relation)
 }
 
 // AddOwnActions adds a Parquet file with the columns u, item, time_ms and action to acted.
 func (t *Tables) AddOwnActions(ctx context.Context, path string) error {
-	return t.db.Exec(ctx, "INSERT INTO acted "+actedSQL("false", "(SELECT *, NULL AS request, NULL AS received_us "+readSQL(path)+")"))
+	return t.db.Exec(ctx, "INSERT INTO acted "+actedSQL("false", "(SELECT *, NULL AS request, NULL AS received_us, NULL AS value "+readSQL(path)+")"))
 }
 
 // CountLost returns the rows that the servers have dropped in a time of their clocks. A page names

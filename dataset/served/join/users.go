@@ -41,8 +41,9 @@ func (c *experimentCounter) countUsers(ctx context.Context) error {
 		fmt.Sprintf("CREATE TABLE members AS SELECT a.arm, a.u, min(a.t) AS first_ms%s FROM %s WHERE %s GROUP BY a.arm, a.u", columns, LabelledSQL, c.memberSQL()),
 		// A page that several other ids name has been shared or cached, and is no login.
 		"CREATE TABLE logins AS SELECT request, any_value(u) AS u FROM owned WHERE owner <> u GROUP BY request HAVING count(DISTINCT u) = 1",
-		// A client may post an action twice.
-		fmt.Sprintf(`CREATE TABLE deeds AS SELECT doer AS u, x.t, max(x.last_t) AS last_t, kind, bool_or(named.u IS NOT NULL) AS names_page, bool_or(doer <> x.u) AS is_login, bool_or(%s) AS is_earlier
+		// A client may post an action twice. Decimals have the same sum in any order.
+		fmt.Sprintf(`CREATE TABLE deeds AS SELECT doer AS u, x.t, max(x.last_t) AS last_t, kind, bool_or(named.u IS NOT NULL) AS names_page, bool_or(doer <> x.u) AS is_login, bool_or(%s) AS is_earlier,
+				CAST(max(value) AS DECIMAL(38, 9)) AS value
 			FROM (SELECT x.*, if(l.u IS NULL, x.u, owner) AS doer FROM owned x LEFT JOIN logins l USING (request, u)) x
 			LEFT JOIN (SELECT u, request FROM answers a WHERE %s) named ON named.u = x.doer AND named.request = x.request
 			GROUP BY doer, i, x.t, kind`, c.isEarlierSQL(), c.memberSQL()))
@@ -88,14 +89,16 @@ func (c *experimentCounter) countStrays(ctx context.Context, label int, isOfLabe
 // groupUsers counts the actions of a label before endMS. The order of the groups is fixed, and so
 // is the rounding of their sums.
 func (c *experimentCounter) groupUsers(ctx context.Context, label int, isOfLabel string, endMS int64) error {
+	counts := fmt.Sprintf("d.t < %d AND (d.last_t >= first_ms OR names_page)", endMS)
 	query := fmt.Sprintf(`SELECT *, count(*) FROM (
-			SELECT arm, count(*) FILTER (d.t < %[2]d AND (d.last_t >= first_ms OR names_page)), count(*) FILTER (is_earlier), impressions%[1]d, labelled%[1]d
+			SELECT arm, count(*) FILTER (%[2]s), count(*) FILTER (is_earlier), impressions%[1]d, labelled%[1]d,
+				CAST(coalesce(sum(value) FILTER (%[2]s), 0) AS DOUBLE), CAST(coalesce(sum(value) FILTER (is_earlier), 0) AS DOUBLE)
 			FROM members m LEFT JOIN (FROM deeds WHERE %[3]s) d ON d.u = m.u
 			WHERE impressions%[1]d > 0 GROUP BY arm, m.u, impressions%[1]d, labelled%[1]d)
-		GROUP BY ALL ORDER BY ALL`, label, endMS, isOfLabel)
+		GROUP BY ALL ORDER BY ALL`, label, counts, isOfLabel)
 	var arm string
 	var g served.UserGroup
-	return c.db.QueryRows(ctx, query, []any{&arm, &g.Actions, &g.EarlierActions, &g.Impressions, &g.Labelled, &g.Users}, func() error {
+	return c.db.QueryRows(ctx, query, []any{&arm, &g.Actions, &g.EarlierActions, &g.Impressions, &g.Labelled, &g.Value, &g.EarlierValue, &g.Users}, func() error {
 		c.Arms[arm].Labels[label] = append(c.Arms[arm].Labels[label], g)
 		return nil
 	})

@@ -45,7 +45,7 @@ func postActions(t *testing.T, s *server, user string, wantStatus int, actions .
 func serveBoth(t *testing.T, dir string, change func(*Options)) *server {
 	t.Helper()
 	return serveData(t, openFolder(t, dir), func(o *Options) {
-		o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, o.Data)}, []float64{1}
+		o.Rankers = []*Model{newUntrainedRanker(t, o.Data)}
 		change(o)
 	})
 }
@@ -175,7 +175,7 @@ func TestRankerClock(t *testing.T) {
 func servePagesAlone(t *testing.T, d *dataset.Dataset, clock Clock) *server {
 	return serveData(t, d, func(o *Options) {
 		o.Model = nil
-		o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, d)}, []float64{1}
+		o.Rankers = []*Model{newUntrainedRanker(t, d)}
 		o.Clock = clock
 	})
 }
@@ -449,7 +449,6 @@ func TestActionWithoutTimeCountsAtMidnight(t *testing.T) {
 		o.AsOfMS = midnightMS
 		o.Model = nil
 		o.Rankers = []*Model{newUntrainedRanker(t, d)}
-		o.RankBy = []float64{1}
 	})
 	for k, timeMS := range []int64{0, midnightMS} {
 		request := Request{User: fmt.Sprint("c", k), Candidates: []string{"i3"}, TimeMS: timeMS}

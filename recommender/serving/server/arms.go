@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A server has a ranker, or none, for each arm of its experiment. Without an experiment it has one
-// arm, which has no name.
+// A server has a Policy, and a ranker or none, for each arm of its experiment. Without an
+// experiment it has one arm, which has no name.
 
 // chooseArm sets a query's arm: the one that the request names, or else the user's own. A request
 // without a user gets the control.
@@ -23,7 +23,7 @@ func (p *pool) chooseArm(q *query, r *Request) error {
 	case strings.TrimSpace(r.User) != "":
 		q.arm, q.isAssigned = d.Assign(r.User), true
 	}
-	q.ranker = p.rankers[q.arm]
+	q.ranker, q.explore = p.rankers[q.arm], p.models.policies[q.arm].Explore
 	return nil
 }
 
@@ -46,6 +46,9 @@ func (p *pool) describeModels() (attributes []any) {
 		if m != nil {
 			attributes = append(attributes, key, m.Name, key+"_step", m.Step, key+"_state", m.State)
 		}
+	}
+	if p.experiment != nil {
+		attributes = append(attributes, "experiment", p.experiment.Name, "shares", p.shares)
 	}
 	add("model", p.models.finder)
 	for arm, m := range p.models.rankers {

@@ -138,7 +138,7 @@ func describeJSONError(err error) string {
 var (
 	jsonKinds = map[jsontext.Kind]string{'t': "bool", 'f': "bool", '"': "string", '0': "number", '{': "object", '[': "array"}
 	goKinds   = map[reflect.Kind]string{
-		reflect.Int: "a whole number", reflect.Int64: "a whole number", reflect.Float32: "a number",
+		reflect.Int: "a whole number", reflect.Int64: "a whole number", reflect.Float32: "a number", reflect.Float64: "a number",
 		reflect.String: "a string", reflect.Bool: "true or false", reflect.Slice: "a list",
 	}
 )

@@ -33,9 +33,11 @@ type catalogue struct {
 	surfaces []string
 	// The server has a model that finds items, and one that ranks them.
 	retrieves, ranks bool
-	// logs says that the server has a served log. values is for that, and may be nil.
-	logs   bool
-	values *impressions.CatalogueValues
+	// logs says that the server has a served log. values may be nil.
+	logs      bool
+	values    *impressions.CatalogueValues
+	exposure  exposure // only if an arm explores
+	groupings sync.Map // see findGrouping
 	// candidates of the page, if the server does not find items
 	pageItems []string
 	examples  []string // users that the page shows
@@ -92,11 +94,25 @@ func sortByPopularity(d *dataset.Dataset, scores []float64) popularity {
 	return popularity{scores, order}
 }
 
-// listShown lists the items that were shown most before the as-of time.
+// listShown lists the items that were shown most before the as-of time, or the popular ones if the
+// server has no ranker.
 func (c *catalogue) listShown() []string {
+	items := takeUnblocked(c.popularity.order, nil, candidatesToRank)
+	if c.counts != nil {
+		items = c.counts.items.MostShown(candidatesToRank, c.asOfMS+1)
+	}
 	ids := []string{}
-	for _, i := range c.counts.items.MostShown(candidatesToRank, c.asOfMS+1) {
+	for _, i := range items {
 		ids = append(ids, c.itemID(i))
+	}
+	return ids
+}
+
+// listAllIDs also has the items that only a ranker knows.
+func (c *catalogue) listAllIDs() []string {
+	ids := make([]string, c.users.Meta().Items)
+	for item := range ids {
+		ids[item] = c.itemID(int32(item))
 	}
 	return ids
 }

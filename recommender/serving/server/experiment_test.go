@@ -39,7 +39,7 @@ func serveArms(t *testing.T, d *dataset.Dataset, change func(*Options)) *server 
 				p.Data[i] *= 1.5
 			}
 		}
-		o.Rankers, o.RankBy = []*Model{a, b, nil}, []float64{1}
+		o.Rankers = []*Model{a, b, nil}
 		var err error
 		o.Experiment, err = experiment.NewDesign("march", []string{"old", "new", "plain"}, nil)
 		if noError(t, err); change != nil {
@@ -54,7 +54,7 @@ func TestArms(t *testing.T) {
 	s := serveArms(t, d, nil)
 	alone := map[string]*server{}
 	for arm, name := range s.Experiment.ListArms() {
-		alone[name] = serveData(t, d, func(o *Options) { o.Rankers, o.RankBy = s.Rankers[arm:arm+1], s.RankBy })
+		alone[name] = serveData(t, d, func(o *Options) { o.Rankers = s.Rankers[arm : arm+1] })
 	}
 	var tasks []*task
 	var want []Response
@@ -184,7 +184,7 @@ func TestTrainingReadsWhatWasServed(t *testing.T) {
 	}
 	trained := *s.Rankers[0]
 	trained.Trained = &dataset.RankerInputs{Encoding: s.pool.Load().rankers[0].Packer.Encoding()}
-	again := serveData(t, next, func(o *Options) { o.Rankers, o.RankBy = []*Model{&trained}, []float64{1} })
+	again := serveData(t, next, func(o *Options) { o.Rankers = []*Model{&trained} })
 	for _, row := range evaluateRanker(t, next, &trained, s.Device, ranking.Nightly) {
 		key := fmt.Sprint(row.user, row.timeMS, row.item)
 		var price, stock, place float64
@@ -254,7 +254,7 @@ func TestLoggedFailuresAndSurfaces(t *testing.T) {
 	blind, e := *s.Rankers[0], *s.pool.Load().rankers[0].Packer.Encoding()
 	e.LabelRates = []float64{0}
 	blind.Trained = &dataset.RankerInputs{Encoding: &e}
-	_, err := s.startPool(t.Context(), s.catalogue, models{rankers: []*Model{nil, &blind, nil}})
+	_, err := s.startPool(t.Context(), s.catalogue, models{rankers: []*Model{nil, &blind, nil}, policies: make([]Policy, 3), experiment: s.Experiment})
 	if err == nil || !strings.Contains(err.Error(), "arm new: the ranker sorts by the label click, which none") {
 		t.Errorf("a ranker without labels: %v", err)
 	}

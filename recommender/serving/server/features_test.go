@@ -83,7 +83,7 @@ func servePages(t *testing.T, dir, user string, retrieves bool) *server {
 		what.Ranker.User = user
 		m, err := model.NewTrainable(what, d.Meta())
 		noError(t, err)
-		o.Rankers, o.RankBy = []*Model{initialModel(t, m, what)}, []float64{1}
+		o.Rankers = []*Model{initialModel(t, m, what)}
 		if !retrieves {
 			o.Model = nil
 		}

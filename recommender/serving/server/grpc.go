@@ -128,6 +128,12 @@ func readCall(c *servingpb.RecommendRequest) *Request {
 	r.TimeMS = c.TimeMs
 	r.Request, r.Arm = c.Request, c.Arm
 	r.Features = readCallFeatures(c.Features)
+	for _, pin := range c.Pins {
+		r.Pins = append(r.Pins, Pin{Item: pin.Item, Place: int(pin.Place)})
+	}
+	if c.Limit != nil {
+		r.Limit = &Limit{Category: c.Limit.Category, Items: int(c.Limit.Items)}
+	}
 	if c.Allowed != nil {
 		r.Allowed = append([]string{}, c.Allowed.Items...)
 	}
@@ -147,7 +153,7 @@ func readCall(c *servingpb.RecommendRequest) *Request {
 
 func appendCallActions(to []Action, actions []*servingpb.Action) []Action {
 	for _, a := range actions {
-		to = append(to, Action{Item: a.Item, TimeMS: a.TimeMs, Action: a.Action, Surface: a.Surface, Duration: a.Duration, Request: a.Request})
+		to = append(to, Action{Item: a.Item, TimeMS: a.TimeMs, Action: a.Action, Surface: a.Surface, Duration: a.Duration, Request: a.Request, Value: a.Value})
 	}
 	return to
 }
@@ -177,13 +183,14 @@ func writeCall(r *Response) *servingpb.RecommendResponse {
 	out := &servingpb.RecommendResponse{
 		Actions: int32(r.Actions), UnknownItems: r.Unknown, Step: int64(r.Step), State: r.State, RankerStep: int64(r.RankerStep), RankerState: r.RankerState,
 		Data: r.Data, AsOfMs: r.AsOfMS, Popular: r.Popular, DefaultFeatures: r.DefaultFeatures, RecentActionsMissing: r.RecentActionsMissing,
-		Request: r.Request, Experiment: r.Experiment, Arm: r.Arm, IgnoredFeatures: r.IgnoredFeatures,
+		Request: r.Request, Experiment: r.Experiment, Arm: r.Arm, IgnoredFeatures: r.IgnoredFeatures, DroppedPins: r.DroppedPins,
 	}
 	items := make([]servingpb.Recommendation, len(r.Items))
 	out.Items = make([]*servingpb.Recommendation, 0, len(items))
 	for k, i := range r.Items {
 		items[k] = servingpb.Recommendation{Item: i.Item, Score: i.Score, Text: i.Text, Had: int32(i.Had), FoundAt: int32(i.FoundAt), Labels: i.Labels.ByName()}
 		item := &items[k]
+		item.PlacedBy = i.PlacedBy
 		for _, b := range i.Because {
 			item.Because = append(item.Because, &servingpb.Reason{Item: b.Item, Text: b.Text, Similarity: b.Similarity, Times: int32(b.Times)})
 		}

@@ -42,7 +42,7 @@ func (s *server) recommend(ctx context.Context, r *Request) (*Response, error) {
 	}
 	answer, err := s.answerRequest(ctx, r)
 	if err == nil {
-		s.logPage(r, answer)
+		s.logPage(answer)
 	} else {
 		s.countFailure(r, err)
 	}
@@ -73,7 +73,7 @@ func (s *server) answerRequest(ctx context.Context, r *Request) (*Response, erro
 	select {
 	case r := <-t.done:
 		if r.err == nil {
-			s.metrics.countAnswer(time.Since(began), r.response.Arm)
+			s.metrics.countAnswer(time.Since(began), r.response)
 		}
 		return r.response, r.err
 	case <-ctx.Done():

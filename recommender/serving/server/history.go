@@ -118,6 +118,9 @@ func listEvents(h *dataset.Sequence, sent []addedAction) map[event]bool {
 	return events
 }
 
+// maxValue keeps the sums of Action.Value in range.
+const maxValue = 1e15
+
 // checkAction checks an action, and looks up its item, its type and its surface. An unknown item is
 // no error.
 func (c *catalogue) checkAction(a *Action) (checked addedAction, isKnown bool, err error) {
@@ -133,6 +136,9 @@ func (c *catalogue) checkAction(a *Action) (checked addedAction, isKnown bool, e
 	}
 	if err == nil && (!(a.Duration >= 0) || math.IsInf(float64(a.Duration), 0)) { // also NaN
 		err = badRequest("duration is %g: want seconds", a.Duration)
+	}
+	if err == nil && !(math.Abs(a.Value) <= maxValue) {
+		err = badRequest("value is %g: want a finite number between -%[2]g and %[2]g", a.Value, maxValue)
 	}
 	return checked, isKnown, err
 }

@@ -22,7 +22,7 @@ type metrics struct {
 	registry               *prometheus.Registry
 	requests               *prometheus.CounterVec // by HTTP status
 	answers                prometheus.Histogram
-	armAnswers             *prometheus.HistogramVec // nil without an experiment
+	armAnswers             *prometheus.HistogramVec
 	recent                 recentQuantiles
 	reloads, failedReloads prometheus.Counter
 	failedBlocked          prometheus.Counter
@@ -82,23 +82,11 @@ func newMetrics(s *server) *metrics {
 	if s.Model != nil {
 		gauge("ringleader_model_step", "Training step of the model.", func() int { return int(s.pool.Load().models.finder.Step) })
 	}
-	for arm, ranker := range s.Rankers {
-		step := prometheus.GaugeOpts{Name: "ringleader_ranker_step", Help: "Training step of the ranker."}
-		if s.Experiment != nil {
-			step.ConstLabels = prometheus.Labels{"arm": s.Experiment.Arms[arm].Name}
-		}
-		if ranker != nil {
-			add.NewGaugeFunc(step, func() float64 { return float64(s.pool.Load().models.rankers[arm].Step) })
-		}
-	}
-	if d := s.Experiment; d != nil {
-		m.armAnswers = add.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "ringleader_arm_answer_seconds", Help: "Time from a request to its answer, by the arm of the experiment.",
-			Buckets: answerBuckets, ConstLabels: prometheus.Labels{"experiment": d.Name}}, []string{"arm"})
-		for _, arm := range d.Arms {
-			m.armAnswers.WithLabelValues(arm.Name)
-		}
-	}
+	m.registry.MustRegister(rankerSteps{s})
+	m.armAnswers = add.NewHistogramVec(prometheus.HistogramOpts{
+		Name: "ringleader_arm_answer_seconds", Help: "Time from a request to its answer, by the arm of the experiment.",
+		Buckets: answerBuckets}, []string{"experiment", "arm"})
+	m.addArms(s.pool.Load())
 	if log := s.Served; log != nil {
 		add.NewCounterFunc(prometheus.CounterOpts{Name: "ringleader_served_rows_total", Help: "Rows that the server has written to the served log."},
 			func() float64 { return float64(log.CountRows().Written) })
@@ -109,13 +97,42 @@ func newMetrics(s *server) *metrics {
 	return m
 }
 
+// addArms makes the arms of a pool appear before their first answer.
+func (m *metrics) addArms(p *pool) {
+	if d := p.experiment; d != nil {
+		for _, arm := range d.Arms {
+			m.armAnswers.WithLabelValues(d.Name, arm.Name)
+		}
+	}
+}
+
+// rankerSteps is a prometheus.Collector for the rankers of the present arms.
+type rankerSteps struct{ server *server }
+
+// Describe implements prometheus.Collector. It describes nothing, because the labels may change.
+func (rankerSteps) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (r rankerSteps) Collect(out chan<- prometheus.Metric) {
+	p := r.server.pool.Load()
+	for arm, ranker := range p.models.rankers {
+		step := prometheus.GaugeOpts{Name: "ringleader_ranker_step", Help: "Training step of the ranker."}
+		if p.experiment != nil {
+			step.ConstLabels = prometheus.Labels{"arm": p.nameArm(arm)}
+		}
+		if ranker != nil {
+			out <- prometheus.NewGaugeFunc(step, func() float64 { return float64(ranker.Step) })
+		}
+	}
+}
+
 // countAnswer counts an answer with status 200 and its duration.
-func (m *metrics) countAnswer(d time.Duration, arm string) {
+func (m *metrics) countAnswer(d time.Duration, answer *Response) {
 	m.countStatus(http.StatusOK)
 	m.answers.Observe(d.Seconds())
 	m.recent.add(d.Seconds())
-	if m.armAnswers != nil {
-		m.armAnswers.WithLabelValues(arm).Observe(d.Seconds())
+	if answer.Arm != "" {
+		m.armAnswers.WithLabelValues(answer.Experiment, answer.Arm).Observe(d.Seconds())
 	}
 }
 

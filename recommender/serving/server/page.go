@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	_ "embed" // the template of the page
 	"fmt"
@@ -43,7 +44,8 @@ func formatPercent(x float64) string {
 
 // page holds the data of the template. The address of a page has the whole choice of its reader:
 //
-//	?user=ID&add=ITEM&action=TYPE&new=1&surface=PLACE&arm=NAME&feature.NAME=VALUE&find=TEXT
+//	?user=ID&add=ITEM&as=TYPE&action=TYPE&new=1&surface=PLACE&arm=NAME&feature.NAME=VALUE
+//	&pins=ITEM=PLACE&limit=CATEGORY=ITEMS&request=ID&find=TEXT
 type page struct {
 	choice
 	Data         string
@@ -65,6 +67,10 @@ type page struct {
 	LacksRecent  bool   // see Response.RecentActionsMissing
 	Scope        string // the items among which the best ones were found
 	Milliseconds string // from the request to the answer
+	Explores     bool   // in any arm
+	DroppedPins  []string
+
+	numbers []string // see listNumbers
 }
 
 type exampleUser struct {
@@ -124,9 +130,11 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 		}
 		p.Users = append(p.Users, exampleUser{ID: id, Link: p.withUser(id).link(), Chosen: id == p.User})
 	}
-	if p.VisitorLink = p.withUser("").link(); s.Experiment != nil {
-		p.Arms = s.Experiment.ListArms()
+	arms := s.pool.Load().models
+	if p.VisitorLink = p.withUser("").link(); arms.experiment != nil {
+		p.Arms = arms.experiment.ListArms()
 	}
+	p.Explores, p.numbers = isExploring(arms.policies), listNumbers(arms.policies)
 	p.listFields(nil)
 	if p.User == "" && !p.Visitor && len(p.Users) > 0 {
 		p.User, p.Users[0].Chosen = p.Users[0].ID, true
@@ -134,16 +142,24 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 	if p.Action == "" {
 		p.Action = c.meta.Types[max(0, slices.Index(c.meta.Positive, true))]
 	}
-	if len(p.Added) > mostAdded {
+	if p.completeTypes(); len(p.Added) > mostAdded {
 		return refuse(http.StatusBadRequest, "%d actions were added: want at most %d", len(p.Added), mostAdded)
 	}
 	request := Request{User: p.User, SkipSeen: p.New, Explain: true, Surface: p.Surface, Candidates: c.pageItems, Arm: p.Arm}
 	if request.Features = p.makeFeatures(); p.User == "" {
 		p.Visitor, request.Actions = true, []Action{}
 	}
+	// With a fixed id, an added action changes no explored place.
+	request.Request = cmp.Or(p.Request, "1")
+	if err := p.addRules(&request); err != nil {
+		return err
+	}
 	p.Scope = fmt.Sprintf("%d items", len(c.popularity.order))
 	if c.pageItems != nil {
 		request.Count, p.Scope = defaultCount, fmt.Sprintf("the %d items that were shown most", len(c.pageItems))
+	}
+	if !c.retrieves && !c.ranks {
+		p.Scope = fmt.Sprintf("the %d most popular items", len(c.pageItems))
 	}
 	var before *Response
 	var err error
@@ -153,7 +169,7 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 				return err
 			}
 		}
-		request.Actions = append(request.Actions, Action{Item: item, Action: p.Action, Surface: c.firstSurface()})
+		request.Actions = append(request.Actions, Action{Item: item, Action: p.AddedAs[k], Surface: c.firstSurface()})
 	}
 	began := time.Now()
 	now, err := s.answerRequest(ctx, &request)
@@ -161,7 +177,7 @@ func (s *server) fillPage(ctx context.Context, p *page) error {
 		return err
 	}
 	p.Milliseconds, p.Step, p.Ranker, p.Actions = fmt.Sprintf("%.1f", 1000*time.Since(began).Seconds()), now.Step, now.RankerStep, now.Actions
-	p.AnsweredArm = now.Arm
+	p.AnsweredArm, p.DroppedPins = now.Arm, now.DroppedPins
 	p.listFields(now.DefaultFeatures)
 	p.addItems(now, before)
 	p.History = c.listHistory(p.choice, s.recallActions(ctx, c, p.User))
@@ -221,11 +237,12 @@ func (c *catalogue) listHistory(now choice, recalled recall) []pastAction {
 	for k, id := range slices.Backward(now.Added) {
 		without := now
 		without.Added = slices.Concat(now.Added[:k], now.Added[k+1:])
+		without.AddedAs = slices.Concat(now.AddedAs[:k], now.AddedAs[k+1:])
 		var text string
 		if i, ok := c.findItem(id); ok {
 			text = c.itemText(i)
 		}
-		list = append(list, pastAction{Item: id, Text: text, Action: now.Action, Time: "added", Remove: without.link()})
+		list = append(list, pastAction{Item: id, Text: text, Action: now.AddedAs[k], Time: "added", Remove: without.link()})
 	}
 	var q query
 	if c.readHistory(&q, &Request{User: now.User}, recalled) != nil {

@@ -40,7 +40,7 @@ func TestRankerPlacement(t *testing.T) {
 	host.Record(timed.Costs)
 	startServer := func(host device.Device) *server {
 		return newTestServer(t, func(o *Options) {
-			o.Model, o.Rankers, o.RankBy = nil, []*Model{newUntrainedRanker(t, o.Data)}, []float64{1, 0}
+			o.Model, o.Rankers = nil, []*Model{newUntrainedRanker(t, o.Data)}
 			o.Host, o.Placement = host, model.PlaceMixed
 		})
 	}

@@ -34,10 +34,12 @@ type result struct {
 	err      error
 }
 
-// models are the models of a pool. Each may be nil.
+// models are the models of a pool, each of which may be nil, and its arms.
 type models struct {
-	finder  *Model
-	rankers []*Model // by arm
+	finder     *Model
+	rankers    []*Model // by arm
+	policies   []Policy // by arm
+	experiment *experiment.Design
 }
 
 // pool answers tasks with a retriever, rankers, or both.
@@ -69,7 +71,7 @@ type worker struct {
 
 // startPool loads the models onto the device, and prepares a worker for each lane.
 func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool, err error) {
-	p := &pool{catalogue: c, models: m, rankers: make([]*sorter, len(m.rankers)), experiment: s.Experiment}
+	p := &pool{catalogue: c, models: m, rankers: make([]*sorter, len(m.rankers)), experiment: m.experiment}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())
@@ -88,7 +90,7 @@ func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool
 	}
 	for arm, ranker := range m.rankers {
 		if err = ranker.checkParameters("ranker"); err == nil && ranker != nil {
-			p.rankers[arm], err = s.openRanker(ctx, c, ranker, p.retriever)
+			p.rankers[arm], err = s.openRanker(ctx, c, ranker, m.policies[arm].RankBy, p.retriever)
 		}
 		if err != nil && p.experiment != nil {
 			err = fmt.Errorf("arm %s: %w", p.nameArm(arm), err)
@@ -203,15 +205,13 @@ func (w *worker) answerTogether(tasks []*task) error {
 	byArm := make([][]*query, len(w.rankers))
 	for _, t := range tasks {
 		q := t.query
-		if w.retriever != nil {
-			q.found = append(q.found, q.unretrieved...)
-		} else {
+		if w.retriever == nil {
 			q.found = q.listCandidates()
 		}
-		if q.ranker != nil {
+		if q.ranker == nil {
+			q.found = pick(q.found, q.arrange(len(q.found), func(rank int) int32 { return q.found[rank].index }))
+		} else if q.refusal = w.readFactors(q); q.refusal == nil {
 			byArm[q.arm] = append(byArm[q.arm], q)
-		} else {
-			q.found = q.found[:min(len(q.found), q.count)]
 		}
 	}
 	for arm, queries := range byArm {
@@ -230,6 +230,9 @@ func (w *worker) answerTogether(tasks []*task) error {
 
 func (w *worker) finishTask(t *task) result {
 	q := t.query
+	if q.refusal != nil {
+		return result{err: q.refusal}
+	}
 	if i := slices.IndexFunc(q.found, func(r Recommendation) bool { return isNotFinite(r.Score) }); i >= 0 {
 		return result{err: fmt.Errorf("item %s has the score %g; want finite numbers", w.nameItem(q, q.found[i].index), q.found[i].Score)}
 	}

@@ -15,6 +15,8 @@ var removed = math.Inf(-1)
 // countFound returns how many items a query needs: as many as the ranker sorts if there is one.
 func (w *worker) countFound(q *query) int {
 	switch {
+	case q.ranker == nil && q.tally.grouping != nil:
+		return spareForLimit * q.count
 	case q.ranker == nil:
 		return q.count
 	case q.candidates:
@@ -54,6 +56,7 @@ func (w *worker) describeFound(q *query) *Response {
 		r.Items = []Recommendation{}
 	}
 	r.DefaultFeatures, r.IgnoredFeatures = q.defaults, q.ignored
+	r.DroppedPins, r.Request = q.droppedPins, q.id
 	if w.experiment != nil {
 		r.Experiment, r.Arm = w.experiment.Name, w.nameArm(q.arm)
 	}
@@ -69,6 +72,7 @@ func (w *worker) describeFound(q *query) *Response {
 	for k := range r.Items {
 		item := &r.Items[k]
 		item.Item = w.nameItem(q, item.index)
+		item.PlacedBy = q.reserved[item.index].By
 		if q.explain && !isStranger(item.index) {
 			item.Text, item.Because = w.itemText(item.index), w.findNearest(q, item.index)
 			item.Had = countItem(q.past.Item, item.index)

@@ -35,7 +35,7 @@ func newUntrainedRanker(t *testing.T, d *dataset.Dataset) *Model {
 // newRankingServer returns a server whose ranker sorts by the first label.
 func newRankingServer(t *testing.T) *server {
 	t.Helper()
-	return newTestServer(t, func(o *Options) { o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, o.Data)}, []float64{1, 0} })
+	return newTestServer(t, func(o *Options) { o.Rankers = []*Model{newUntrainedRanker(t, o.Data)} })
 }
 
 // evaluatedRow is an impression of the evaluation, with the probability of each label.
@@ -174,7 +174,7 @@ func TestRankerTogether(t *testing.T) {
 func TestRankerAlone(t *testing.T) {
 	both := newRankingServer(t)
 	alone := newTestServer(t, func(o *Options) {
-		o.Model, o.Rankers, o.RankBy = nil, []*Model{newUntrainedRanker(t, o.Data)}, []float64{1, 0}
+		o.Model, o.Rankers = nil, []*Model{newUntrainedRanker(t, o.Data)}
 	})
 	shown := alone.catalogue.pageItems
 	past, _ := alone.catalogue.findUser("user000002")
@@ -227,7 +227,7 @@ func TestRankerReload(t *testing.T) {
 // error, and not an empty answer.
 func TestRankerOverflow(t *testing.T) {
 	s := newTestServer(t, func(o *Options) {
-		o.Rankers, o.RankBy = []*Model{newUntrainedRanker(t, o.Data)}, []float64{1, 0}
+		o.Rankers = []*Model{newUntrainedRanker(t, o.Data)}
 		for _, p := range o.Rankers[0].Params {
 			for i := range p.Data {
 				p.Data[i] = math.MaxFloat32

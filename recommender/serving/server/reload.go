@@ -10,19 +10,22 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
+	"github.com/ringleader-dev/ringleader/recommender/experiment"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 	"github.com/ringleader-dev/ringleader/worker/device"
 )
 
 // Edition is a data set with the models that read it. Its fields mean the same as in Options. It
-// has the same kinds of models as the first edition, and the same labels.
+// has a Model if the first edition has one, but may have other arms.
 type Edition struct {
-	Data    *dataset.Dataset
-	Stored  *dataset.Dataset
-	AsOfMS  int64
-	Scoring *scoring.Catalogue
-	Model   *Model
-	Rankers []*Model
+	Data       *dataset.Dataset
+	Stored     *dataset.Dataset
+	AsOfMS     int64
+	Scoring    *scoring.Catalogue
+	Model      *Model
+	Rankers    []*Model
+	Experiment *experiment.Design
+	Policies   []Policy
 	// Done is called once. Without an error, the server has switched to this edition, and no longer
 	// reads the one before. With an error, it goes on with that one, and does not read this one.
 	Done func(err error)
@@ -37,8 +40,13 @@ func (s *server) startEdition(ctx context.Context, e *Edition) (*pool, error) {
 			return nil, err
 		}
 	}
-	if c.logs = s.Served != nil; c.logs {
+	if c.logs = s.Served != nil; c.logs || c.ranks {
 		if err := c.readCatalogueValues(ctx, cmp.Or(e.Stored, e.Data)); err != nil {
+			return nil, err
+		}
+	}
+	if isExploring(e.Policies) {
+		if err := c.readExposure(ctx, cmp.Or(e.Stored, e.Data)); err != nil {
 			return nil, err
 		}
 	}
@@ -54,9 +62,12 @@ func (s *server) startEdition(ctx context.Context, e *Edition) (*pool, error) {
 	if s.BlockedItems != "" {
 		c.blocked.current = &s.blocked
 	}
-	m := models{finder: e.Model, rankers: e.Rankers}
+	m := models{finder: e.Model, rankers: e.Rankers, experiment: e.Experiment, policies: e.Policies}
 	if len(m.rankers) == 0 {
 		m.rankers = []*Model{nil}
+	}
+	if m.policies == nil {
+		m.policies = make([]Policy, len(m.rankers))
 	}
 	return s.startPool(ctx, c, m)
 }
@@ -113,6 +124,7 @@ func (s *server) loadNextEdition(ctx context.Context) error {
 // reportSwitch logs every switch, also one back to the models of a moment ago.
 func (s *server) reportSwitch(ctx context.Context, message string, p *pool) {
 	s.metrics.reloads.Inc()
+	s.metrics.addArms(p)
 	attributes := append([]any{"data", p.meta.Name, "as_of", time.UnixMilli(p.asOfMS).UTC()}, p.describeModels()...)
 	s.Log.InfoContext(daemonlog.KeepRepeats(ctx), message, attributes...)
 }
@@ -125,7 +137,7 @@ func (s *server) loadNextModels(ctx context.Context) (err error) {
 	if s.NextModel != nil {
 		err = s.loadNextModel(ctx, finderSlot, s.NextModel)
 	}
-	for arm := 0; arm < len(s.Rankers) && s.NextRanker != nil; arm++ {
+	for arm := 0; arm < len(s.pool.Load().rankers) && s.NextRanker != nil; arm++ {
 		err = errors.Join(err, s.loadNextModel(ctx, arm, func(ctx context.Context) (*Model, error) { return s.NextRanker(ctx, arm) }))
 	}
 	return err

@@ -94,7 +94,6 @@ func TestBlockedItemsWithRanker(t *testing.T) {
 			ask := func(file string, blocked []string) Response {
 				s := newTestServer(t, func(o *Options) {
 					o.Rankers = []*Model{newUntrainedRanker(t, o.Data)}
-					o.RankBy = []float64{1, 0}
 					o.BlockedItems = file
 					if candidates != nil {
 						o.Model = nil

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"crypto/rand"
 	"fmt"
 	"net/http"
 	"slices"
@@ -45,6 +46,8 @@ type Request struct {
 	// Request is the id under which the served log has the page. Empty: the server makes one.
 	Request string `json:"request,omitempty"`
 	Arm     string `json:"arm,omitempty"` // of the experiment; empty: the user's own
+	Pins    []Pin  `json:"pins,omitempty"`
+	Limit   *Limit `json:"limit,omitempty"`
 }
 
 // Action is something that a user did with an item.
@@ -58,7 +61,8 @@ type Action struct {
 	Surface  string  `json:"surface"`  // as action
 	Duration float32 `json:"duration"` // seconds
 	// Request is the id of the page on which the user has acted, for the served log.
-	Request string `json:"request,omitempty"`
+	Request string  `json:"request,omitempty"`
+	Value   float64 `json:"value,omitempty"` // such as the revenue, for the served log
 }
 
 // Response has the recommended items, best first.
@@ -91,12 +95,14 @@ type Response struct {
 	RecentActionsMissing bool `json:"recent_actions_missing,omitzero"`
 	// IgnoredFeatures names the features of the request that the ranker does not read.
 	IgnoredFeatures []string `json:"ignored_features,omitempty"`
-	// Request is the id of the page, if the server has a served log or the request has an id.
+	// DroppedPins lists the pinned items that are unknown, blocked, retired or filtered out.
+	DroppedPins []string `json:"dropped_pins,omitempty"`
+	// Request is the id of the page, if the request has one, or the server logs or explores.
 	Request    string `json:"request,omitzero"`
 	Experiment string `json:"experiment,omitzero"`
 	Arm        string `json:"arm,omitzero"`
 
-	page *served.Page // without its id; nil: nothing is logged
+	page *served.Page // nil: nothing is logged
 }
 
 // Recommendation is one ranked item.
@@ -110,6 +116,8 @@ type Recommendation struct {
 	// has the probability of each label. Both need a ranker.
 	FoundAt int    `json:"found_at,omitzero"`
 	Labels  Labels `json:"labels,omitempty"`
+	// PlacedBy is served.ByPin or served.ByExploration, or empty for a place by the score.
+	PlacedBy string `json:"placed_by,omitzero"`
 
 	index int32
 }
@@ -164,7 +172,15 @@ type query struct {
 	ignored    []string              // see Response.IgnoredFeatures
 	found      []Recommendation      // the items of the answer so far
 
+	id          string                // see Response.Request
+	explore     float64               // see Policy
+	reserved    map[int32]reservation // by item
+	tally       tally                 // of the reserved items, until arrange adds the others
+	droppedPins []string
+	refusal     error // that only the found items have shown
+
 	// The remaining fields are for the ranker.
+	factors     []float64        // found items x RankBy.Products: the weight times the number
 	ranker      *sorter          // of the arm; nil: it has none
 	timeMS      int64            // of the ranking
 	past        dataset.Sequence // history by its clock, with the items that only it knows
@@ -174,7 +190,7 @@ type query struct {
 	defaults    []string          // see Response.DefaultFeatures
 }
 
-// checkRequest checks a request, chooses its arm, and looks up its user and items.
+// checkRequest checks a request, chooses its arm, looks up its user and items, and reserves places.
 func (p *pool) checkRequest(r *Request, recalled recall) (*query, error) {
 	q, err := p.lookUpRequest(r, recalled)
 	if err == nil {
@@ -183,7 +199,21 @@ func (p *pool) checkRequest(r *Request, recalled recall) (*query, error) {
 	if err == nil {
 		err = p.readFeatures(q, r)
 	}
-	return q, err
+	if err == nil {
+		err = p.readLimit(q, r.Limit)
+	}
+	if err == nil {
+		err = p.readPins(q, r.Pins)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if q.id = r.Request; q.id == "" && (p.logs || q.explore > 0) {
+		q.id = rand.Text()
+	}
+	p.explorePlaces(q, r.User)
+	p.hideFromRetriever(q)
+	return q, nil
 }
 
 // lookUpRequest is the part of checkRequest that is the same for all arms.
@@ -205,7 +235,7 @@ func (c *catalogue) lookUpRequest(r *Request, recalled recall) (*query, error) {
 	if err := c.findSurface(q, r.Surface); err != nil {
 		return nil, err
 	}
-	if r.Candidates != nil && c.ranks {
+	if r.Candidates != nil && (c.ranks || !c.retrieves) {
 		q.allowed = c.findCandidates(q, r.Candidates)
 	} else if r.Allowed != nil || r.Candidates != nil {
 		q.allowed = c.findItems(q, slices.Concat(r.Allowed, r.Candidates))
@@ -226,7 +256,6 @@ func (c *catalogue) lookUpRequest(r *Request, recalled recall) (*query, error) {
 		return nil, err
 	}
 	c.dropUnwantedStrangers(q, r.Blocked, skipped)
-	c.hideFromRetriever(q)
 	return q, nil
 }
 
@@ -256,6 +285,8 @@ func (c *catalogue) checkLists(r *Request) error {
 	case r.Allowed != nil && r.Candidates != nil:
 		return badRequest("allowed and candidates have %d and %d items: want only one of the two fields",
 			len(r.Allowed), len(r.Candidates))
+	case !c.retrieves && !c.ranks && r.Candidates == nil:
+		return badRequest("candidates is missing: want the items in their order, because the server has no model")
 	case !c.retrieves && r.Candidates == nil:
 		return badRequest("candidates is missing: want the items to sort, because the server has only a ranker")
 	}

@@ -93,18 +93,33 @@ func (r *retriever) close() error {
 
 // retrieveItems embeds the users of all tasks, and finds the best items of each.
 func (w *worker) retrieveItems(tasks []*task) error {
-	histories := make([]dataset.Sequence, len(tasks))
+	histories, queries := make([]dataset.Sequence, len(tasks)), make([]*query, len(tasks))
 	for k, t := range tasks {
-		histories[k] = t.query.history
+		histories[k], queries[k] = t.query.history, t.query
 	}
 	users, err := w.embedUsers(histories)
 	if err != nil {
 		return err
 	}
+	if err := w.findBest(queries, users); err != nil {
+		return err
+	}
+	for k, q := range queries {
+		if err := w.findWithinLimit(q, users[k]); err != nil {
+			return err
+		}
+		q.found = append(q.found, q.unretrieved...)
+		w.addReserved(q, users[k])
+	}
+	return nil
+}
+
+// findBest sets the found items of some queries, given their users' embeddings.
+func (w *worker) findBest(all []*query, users [][]float32) error {
 	var queries []scoring.Query
 	var searched []*query
-	for k, t := range tasks {
-		q, user := t.query, users[k]
+	for k, q := range all {
+		user := users[k]
 		switch {
 		case q.allowed != nil:
 			q.found = w.selectItems(q, w.listItems(q, user, q.allowed))

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/dataset/served"
 )
 
@@ -30,6 +31,10 @@ func (p *pool) readFeatures(q *query, r *Request) (err error) {
 		table = *q.ranker.features
 	}
 	q.features = make([]*encodedFeature, len(table.all))
+	ofRules := listNumbers(p.models.policies)
+	if r.Limit != nil {
+		ofRules = append(ofRules, strings.ToLower(r.Limit.Category))
+	}
 	for i := range q.sent {
 		sent := &q.sent[i]
 		for _, r := range p.rankers { // see checkIgnored
@@ -39,7 +44,7 @@ func (p *pool) readFeatures(q *query, r *Request) (err error) {
 		}
 		if f, isRead := table.indices[sent.Name]; isRead {
 			q.features[f] = table.encodeFeature(f, &sent.Feature)
-		} else if sent.Name != table.position {
+		} else if sent.Name != table.position && !slices.Contains(ofRules, sent.Name) {
 			q.ignored = append(q.ignored, sent.Name)
 		}
 		if err != nil {
@@ -49,9 +54,7 @@ func (p *pool) readFeatures(q *query, r *Request) (err error) {
 	q.places = make(map[int32]int, len(r.Candidates))
 	// a repeated candidate has its first values
 	for place, id := range slices.Backward(r.Candidates) {
-		if item, found := p.findItem(id); found {
-			q.places[item] = place
-		} else if item, found := q.strangers.numbers[id]; found {
+		if item, found := p.findInQuery(q, id); found {
 			q.places[item] = place
 		}
 	}
@@ -127,4 +130,25 @@ func (p *pool) checkIgnored(q *query) error {
 func (t *featureTable) knows(name string) bool {
 	_, isRead := t.indices[name]
 	return isRead || name == t.position
+}
+
+// itemValues returns a feature of an item of one query, as served.Feature.Value does.
+type itemValues func(item int32) (number float64, text string)
+
+// findValues returns a feature from the request, or else from the catalogue, or else nil. The name
+// is in small letters.
+func (c *catalogue) findValues(q *query, name string) itemValues {
+	for i := range q.sent {
+		if sent := &q.sent[i]; sent.Name == name {
+			return func(item int32) (float64, string) { return sent.Value(q.places[item]) }
+		}
+	}
+	if c.values == nil {
+		return nil
+	}
+	feature := slices.IndexFunc(c.values.Names, func(own string) bool { return strings.ToLower(own) == name })
+	if feature < 0 {
+		return nil
+	}
+	return func(item int32) (float64, string) { return c.values.Value(max(item, impressions.Unknown), feature) }
 }

@@ -3,11 +3,12 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
@@ -15,7 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/recommender/serving/server/internal/recent"
 )
 
-// readCatalogueValues reads the features that the served log takes from the catalogue.
+// readCatalogueValues reads the features that the served log and the rules take from the catalogue.
 func (c *catalogue) readCatalogueValues(ctx context.Context, stored *dataset.Dataset) error {
 	if stored.Meta().Ranking == nil {
 		return nil
@@ -24,11 +25,7 @@ func (c *catalogue) readCatalogueValues(ctx context.Context, stored *dataset.Dat
 	if err != nil {
 		return err
 	}
-	ids := make([]string, c.users.Meta().Items)
-	for item := range ids {
-		ids[item] = c.itemID(int32(item))
-	}
-	c.values, err = log.ReadCatalogueValues(ctx, ids)
+	c.values, err = log.ReadCatalogueValues(ctx, c.listAllIDs())
 	return errors.Join(err, log.Close())
 }
 
@@ -43,27 +40,34 @@ func (s *server) checkShown(r *Request) error {
 	return nil
 }
 
-// logPage gives a successful answer its id, and logs it.
-func (s *server) logPage(r *Request, answer *Response) {
-	if answer.Request = r.Request; s.Served == nil {
+// logPage logs a successful answer.
+func (s *server) logPage(answer *Response) {
+	p := answer.page
+	if p == nil {
 		return
 	}
-	answer.Request = cmp.Or(r.Request, rand.Text())
-	if p := answer.page; p != nil {
-		if p.Request = answer.Request; p.Shares != "" && len(p.Items) > 0 {
-			p.FailedRequests = s.failures[s.Experiment.Assign(r.User)].Swap(0)
-		}
-		s.Served.AddPage(p)
+	if p.Shares != "" && len(p.Items) > 0 {
+		p.FailedRequests = s.failures.findCounter(p.Experiment, p.Arm).Swap(0)
 	}
+	s.Served.AddPage(p)
+}
+
+// failures has a counter for each arm of each experiment.
+type failures struct{ counters sync.Map }
+
+func (f *failures) findCounter(experiment, arm string) *atomic.Int64 {
+	counter, _ := f.counters.LoadOrStore([2]string{experiment, arm}, new(atomic.Int64))
+	return counter.(*atomic.Int64)
 }
 
 // countFailure counts a request that the server has failed, for the next page of its arm. The
 // report of the experiment can then tell whether one arm is answered less often.
 func (s *server) countFailure(r *Request, err error) {
 	refused, isRefused := errors.AsType[*refusal](err)
-	isClients := isRefused && (refused.status == http.StatusBadRequest || refused.status == http.StatusNotFound)
-	if s.Experiment != nil && r.Arm == "" && strings.TrimSpace(r.User) != "" && !isClients {
-		s.failures[s.Experiment.Assign(r.User)].Add(1)
+	_, isOfArm := errors.AsType[armRefusal](err)
+	isClients := isRefused && !isOfArm && (refused.status == http.StatusBadRequest || refused.status == http.StatusNotFound)
+	if d := s.pool.Load().experiment; d != nil && r.Arm == "" && strings.TrimSpace(r.User) != "" && !isClients {
+		s.failures.findCounter(d.Name, d.Arms[d.Assign(r.User)].Name).Add(1)
 	}
 }
 
@@ -74,6 +78,7 @@ func (w *worker) describePage(t *task, answer *Response) *served.Page {
 		return nil
 	}
 	p := &served.Page{
+		Request: q.id, Placings: q.listPlacings(),
 		User: w.spellUser(r.User), TimeMS: cmp.Or(r.TimeMS, t.recalled.nowMS), Surface: r.Surface,
 		Experiment: answer.Experiment, Arm: answer.Arm, Model: answer.State, Ranker: answer.RankerState,
 		Items: make([]string, len(answer.Items)), Scores: make([]float64, len(answer.Items)),
@@ -142,7 +147,7 @@ func (c *catalogue) describePosted(r *ActionsRequest, checked []recent.Action, n
 			a.Item = c.itemID(item)
 		}
 		rows = append(rows, served.Action{
-			User: user, Item: a.Item, Type: a.Type, Surface: a.Surface, Duration: a.Duration,
+			User: user, Item: a.Item, Type: a.Type, Surface: a.Surface, Duration: a.Duration, Value: r.Actions[k].Value,
 			TimeMS: cmp.Or(a.TimeMS, nowMS), Request: cmp.Or(r.Actions[k].Request, r.Request),
 		})
 	}

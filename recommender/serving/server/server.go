@@ -81,7 +81,7 @@ type Options struct {
 	Host      device.Device
 	Placement model.Placement // the part of Host
 	// Model is the first model that finds items. nil: the requests name their candidates, which a
-	// ranker sorts.
+	// ranker sorts, or which keep their order.
 	Model *Model
 	// Rankers has the first ranking model of each arm, which sorts the items that Model finds, or
 	// nil for an arm without one. It may be empty without an Experiment.
@@ -90,9 +90,8 @@ type Options struct {
 	Experiment *experiment.Design
 	// Served gets the successful answers and the posted actions. nil: the server logs none.
 	Served *served.Writer
-	// RankBy has a weight for each label. The score of the ranker is the sum of the labels'
-	// probabilities with these weights.
-	RankBy []float64
+	// Policies has the Policy of each arm. nil: the zero value for all.
+	Policies []Policy
 	// unix milliseconds; the server ignores later actions of the data set
 	AsOfMS int64
 	// Scoring has what the terms of the score know about items as of AsOfMS. nil is allowed if no
@@ -163,8 +162,8 @@ type server struct {
 	pool      atomic.Pointer[pool]
 	blocked   atomic.Pointer[blockedList]
 	lanes     lanes
-	failures  []atomic.Int64 // by arm, see countFailure
-	bodyBytes atomic.Int64   // of the requests that are being read or answered
+	failures  failures
+	bodyBytes atomic.Int64 // of the requests that are being read or answered
 	// waiting has the newer models for which the device had too little memory, by their arm, or by
 	// finderSlot.
 	waiting map[int]*Model
@@ -223,7 +222,6 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 
 func newServer(ctx context.Context, o *Options) (_ *server, err error) {
 	s := &server{Options: o, stopping: ctx, queue: make(chan *task, o.Queue), now: time.Now, waiting: map[int]*Model{}}
-	s.failures = make([]atomic.Int64, len(o.Rankers))
 	if s.actions, err = openActions(ctx, o); err != nil {
 		return nil, err
 	}
@@ -237,7 +235,10 @@ func newServer(ctx context.Context, o *Options) (_ *server, err error) {
 
 // loadFirstEdition starts the pool of the options, and reads the blocked items and users.
 func (s *server) loadFirstEdition(ctx context.Context) error {
-	p, err := s.startEdition(ctx, &Edition{Data: s.Data, Stored: s.Stored, AsOfMS: s.AsOfMS, Scoring: s.Scoring, Model: s.Model, Rankers: s.Rankers})
+	p, err := s.startEdition(ctx, &Edition{
+		Data: s.Data, Stored: s.Stored, AsOfMS: s.AsOfMS, Scoring: s.Scoring,
+		Model: s.Model, Rankers: s.Rankers, Experiment: s.Experiment, Policies: s.Policies,
+	})
 	if err != nil {
 		return err
 	}

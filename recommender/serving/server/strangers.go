@@ -50,6 +50,14 @@ func (c *catalogue) findCandidates(q *query, ids []string) []int32 {
 	return items
 }
 
+// findInQuery returns the number of an item of the data set, or of a stranger.
+func (c *catalogue) findInQuery(q *query, id string) (item int32, found bool) {
+	if item, found = c.findItem(id); !found {
+		item, found = q.strangers.numbers[id]
+	}
+	return item, found
+}
+
 // nameItem returns the id of an item of a query.
 func (c *catalogue) nameItem(q *query, item int32) string {
 	if isStranger(item) {
