@@ -124,10 +124,13 @@ func (w *workload) timeSteps(ctx context.Context, r *StepReport) error {
 	var times samples
 	var sum stepSize
 	var flops float64
-	for i := range r.Steps {
+	for range r.Steps {
 		if err := times.measureRun(func() error { return w.trainStep(ctx) }); err != nil {
 			return err
 		}
+	}
+	// This draws the batches again. Between the steps, it would give the readers time to run ahead.
+	for i := range r.Steps {
 		size := w.sizeOf(ringleader.Step(warmUpSteps + i))
 		flops += w.countFlops(size)
 		sum.users, sum.tokens = sum.users+size.users, sum.tokens+size.tokens
