@@ -43,9 +43,9 @@ type supplyKey struct {
 
 func keyOf(l training.Lane) supplyKey { return supplyKey{l.Device.Name(), l.Params} }
 
-// spareReaders are the batches that are read ahead besides one for each lane. With the vectors of a
-// large catalogue, a batch may take the host longer than its gradient takes a GPU.
-const spareReaders = 2
+// spareReaders are the batches that are read ahead besides one for each lane. A batch of the
+// published model takes a core three times as long as its gradient takes an H200.
+const spareReaders = 5
 
 // OpenLane implements training.Source.
 func (s *sampled[B, I]) OpenLane(l training.Lane) (training.Gradients, error) {
@@ -84,7 +84,9 @@ type gradients[B, I any] struct {
 // Expect implements training.Prefetcher.
 func (g *gradients[B, I]) Expect(step ringleader.Step, shards []ringleader.Shard) {
 	var plan []turn
-	for end := min(step+2, g.source.sampler.Steps()); step < end; step++ {
+	// A worker with few shards needs several further steps to keep its readers busy.
+	further := ringleader.Step(1 + g.supply.depth/max(len(shards), 1))
+	for end := min(step+1+further, g.source.sampler.Steps()); step < end; step++ {
 		for _, shard := range shards {
 			plan = append(plan, turn{step, shard})
 		}

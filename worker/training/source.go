@@ -89,7 +89,7 @@ type Queued struct {
 // Prefetcher is implemented by Gradients that can read shards while the device computes others.
 type Prefetcher interface {
 	// Expect names the open shards that all lanes of the device will compute in this step, in
-	// order, and probably in the next step too. No result depends on it.
+	// order, and probably in the next steps too. No result depends on it.
 	Expect(step ringleader.Step, shards []ringleader.Shard)
 }
 
