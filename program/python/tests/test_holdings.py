@@ -71,3 +71,37 @@ def test_generators_follow_the_shard_and_their_place(kind: Any) -> None:
     assert first[0] == first[1]
     assert len({*first, *second}) == 6
     assert read(1, "")[0][0] == kind(7).random()  # a run that has begun
+
+
+class Shuffled:
+    def __init__(self) -> None:
+        self.generator, self.order = np.random.default_rng(3), np.arange(0)
+
+    def __getitem__(self, index: int) -> int:
+        if not self.order.size:
+            self.order = self.generator.permutation(20)
+        return int(self.order[index])
+
+
+class Joined:
+    def __init__(self) -> None:
+        self.parts = Drawing(random.Random(), random), Shuffled()
+
+    def __len__(self) -> int:
+        return 40
+
+    def __getitem__(self, index: int) -> object:
+        return self.parts[index // 20][index % 20]
+
+
+@pytest.mark.parametrize("first", [0, 20, 39])
+def test_an_order_that_is_drawn_once_is_that_of_plain_python(first: int) -> None:
+    begin_corrections(OWN_GENERATORS)
+    data, fresh = IndexedData(Joined(), lambda: None), IndexedData(Joined(), lambda: None)
+    seed_libraries(first)
+    data.read_examples([first])
+    seed_libraries(1)
+    examples = data.read_examples(list(range(40)))
+    assert examples[20:] == np.random.default_rng(3).permutation(20).tolist()
+    seed_libraries(1)
+    assert examples == fresh.read_examples(list(range(40)))

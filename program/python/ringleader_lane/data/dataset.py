@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import sys
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple
@@ -60,10 +61,9 @@ class IndexedData:
 
     def read_examples(self, indices: list[int]) -> list[Any]:
         """Reads examples. The worker looks for this name in the trace of a process that hangs."""
-        with self.generators.lend_seeds():
-            if hasattr(self.data, "__getitems__"):
-                return self.read_together(indices)
-            return [self.read_example(i) for i in indices]
+        if hasattr(self.data, "__getitems__"):
+            return self.generators.read_seeded(lambda: self.read_together(indices))
+        return self.generators.read_seeded(lambda: [self.read_example(i) for i in indices])
 
     def read_together(self, indices: list[int]) -> list[Any]:
         try:
@@ -87,8 +87,8 @@ class IndexedData:
         hashes = []
         for i in range(0, len(self), max(1, len(self) // SAMPLED)):
             seed_libraries(i)
-            with self.generators.lend_seeds():
-                hashes.append(fingerprint(self.read_example(i)))
+            example = self.generators.read_seeded(functools.partial(self.read_example, i))
+            hashes.append(fingerprint(example))
         return hashes
 
     def keep_shards(self, shards: Collection[int]) -> None:

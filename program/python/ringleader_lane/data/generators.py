@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import pickle
 import random
 import sys
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable, Collection, Iterator
+from typing import Any, TypeVar
 
 from ..core.corrections import OWN_GENERATORS, needs_correction
 from ..core.fingerprint import fingerprint
-from ..core.seeds import Seeds
+from ..core.seeds import Seeds, save_generators
 from .holdings import list_held
+
+T = TypeVar("T")
 
 
 class OwnGenerators:
@@ -31,17 +34,38 @@ class OwnGenerators:
                 unique = f"{place} {len(first_places)}"
                 state = fingerprint(read_state(value))
                 self.places.append((value, first_places.setdefault(state, unique)))
+        self.undrawn = {generator for generator, _ in self.places}  # in this process
+
+    def read_seeded(self, read: Callable[[], T]) -> T:
+        """Discards a read that is the first to draw from a generator, and repeats it with a seed.
+
+        That draw may set something up for good, such as a shuffled order. It must come from the
+        generator's own state, because each process begins with another shard.
+        """
+        while self.undrawn:
+            restore_global = save_generators(None)
+            before = {generator: spell_state(generator) for generator in self.undrawn}
+            with self.lend_seeds(spared=self.undrawn):
+                result = read()
+                drawn = {g for g, state in before.items() if spell_state(g) != state}
+            if not drawn:
+                return result
+            self.undrawn -= drawn
+            restore_global()
+        with self.lend_seeds():
+            return read()
 
     @contextlib.contextmanager
-    def lend_seeds(self) -> Iterator[None]:
+    def lend_seeds(self, spared: Collection[object] = ()) -> Iterator[None]:
         """Gives the generators their states back afterwards.
 
         Other code that draws from one thus never depends on which process has read a batch.
         """
         states = [read_state(generator) for generator, _ in self.places]
         for generator, place in self.places:
-            digest = hashlib.sha256(f"{Seeds.last} {place}".encode()).digest()
-            seed_generator(generator, int.from_bytes(digest[:8], "little"))
+            if generator not in spared:
+                digest = hashlib.sha256(f"{Seeds.last} {place}".encode()).digest()
+                seed_generator(generator, int.from_bytes(digest[:8], "little"))
         try:
             yield
         finally:
@@ -65,6 +89,11 @@ def read_state(generator: Any) -> Any:
     if hasattr(generator, "bit_generator"):
         return generator.bit_generator.state
     return generator.get_state()
+
+
+def spell_state(generator: Any) -> bytes:
+    state = read_state(generator)
+    return pickle.dumps(state.numpy() if hasattr(state, "numpy") else state)
 
 
 def write_state(generator: Any, state: Any) -> None:

@@ -58,8 +58,7 @@ class EpochData:
             if self.order[0] != epoch:
                 self.order = epoch, self.draw_order(epoch)
             indices = [self.order[1][i] for i in indices]
-        with self.generators.lend_seeds():
-            return self.read_examples(indices)
+        return self.generators.read_seeded(lambda: self.read_examples(indices))
 
     def read_examples(self, indices: list[Any]) -> list[object]:
         if getattr(self.dataset, "__getitems__", None):
