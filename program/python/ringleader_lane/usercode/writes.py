@@ -85,7 +85,7 @@ def watch_writes(record: Callable[[list[WrittenFile]], None], by_stamps: bool) -
             if own == (os.getpid(), threading.get_ident()):  # the others must not use the socket
                 record(describe_written([path], is_result=True))
 
-    watched = sorted(inputs)[: MAX_PATHS * by_stamps]
+    watched = sorted(inputs)[:MAX_PATHS] if by_stamps else []
     with stored.patches.suspend_patches():
         stamps = {path: read_stamp(path) for path in watched}
     try:
