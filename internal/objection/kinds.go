@@ -58,14 +58,13 @@ const (
 
 // Objections to a program that its training may be the first to show.
 const (
-	EarlyChange       Kind = "early-change"
-	HookStructure     Kind = "hook-structure"
-	HookCheckpoint    Kind = "hook-checkpoint"
-	SummedTotal       Kind = "summed-total"
-	GatheredCopies    Kind = "gathered-copies"
-	CopiedEnvironment Kind = "copied-environment"
-	UnmergedMetric    Kind = "metric:NAME"
-	LostOutputs       Kind = "lost-outputs"
+	EarlyChange    Kind = "early-change"
+	HookStructure  Kind = "hook-structure"
+	HookCheckpoint Kind = "hook-checkpoint"
+	SummedTotal    Kind = "summed-total"
+	GatheredCopies Kind = "gathered-copies"
+	UnmergedMetric Kind = "metric:NAME"
+	LostOutputs    Kind = "lost-outputs"
 )
 
 // Objections to data.
@@ -111,7 +110,7 @@ var kinds = []Kind{
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints, OuterAutocast,
-	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, GatheredCopies, CopiedEnvironment, UnmergedMetric, LostOutputs,
+	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, GatheredCopies, UnmergedMetric, LostOutputs,
 
 	LateImpressions, EarlyActions, FewUsers, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
 }

@@ -30,6 +30,7 @@ def evaluate(params, config):
 		finishes            bool
 	}{
 		"a variable that appears":    {code: `os.getenv("RATE", "1")`, between: "export RATE=2", want: "variable:RATE"},
+		"a temperature":              {code: `os.getenv("TEMP", "1"), os.getenv("MASTER_PORT")`, between: "export TEMP=2 MASTER_PORT=9", want: "variable:TEMP"},
 		"a default that is spelled":  {code: `os.getenv("RATE", 1)`, between: "export RATE=1"},
 		"another path or session":    {code: `os.getenv("OUT", "out"), os.getenv("SLURM_JOB_ID")`, between: "export OUT=/disk SLURM_JOB_ID=7"},
 		"data below a dot folder":    {code: `np.loadtxt(".data/rows.txt")`, between: "echo 2 >.data/rows.txt", want: "file:.data/rows.txt"},

@@ -75,6 +75,29 @@ def test_only_an_earlier_run_keeps_its_fallback_for_a_missing_group() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "assert os.environ.copy()['WORLD_SIZE'] == '2'",
+        "assert dict(os.environ).get('LOCAL_WORLD_SIZE') == {**os.environ}['WORLD_SIZE'] == '2'",
+        "os.environ.copy().pop('WORLD_SIZE', None)",
+        "assert os.getenv('WORLD_SIZE') == '2' and dict(os.environ.items())['PATH']",
+    ],
+)
+def test_a_copy_of_the_environment_has_the_number_of_processes(statement: str) -> None:
+    source = write_setup(f"import os; {statement}")
+    assert not list_notes(source, **TWO, corrections="world_size real_processes")
+
+
+def test_code_that_has_got_its_rank_may_form_a_group() -> None:
+    forming = """
+    import os
+    from ringleader_lane.scripts.intercepting import refuse_group
+    assert os.environ["LOCAL_RANK"] == "0"
+    refuse_group()"""
+    assert RANK in list_notes(write_setup(forming), **TWO, corrections="real_processes")
+
+
 def test_a_seed_from_local_rank_warns_if_the_library_sets_it() -> None:
     notes = list_notes(write_trainer("torch.manual_seed(1 + self.args.local_rank)"), **TWO)
     assert (RANK in notes) == hf.transformers.__version__.startswith("4.")

@@ -58,7 +58,9 @@ STAND_INS: dict[str, Callable[[int, Given], object]] = {
 }
 
 
-def judge_call(name: str, given: Given, line: SourceLine, size: int) -> tuple[str, str, str] | None:
+def judge_call(
+    name: str, call: inspect.BoundArguments, line: SourceLine, size: int
+) -> tuple[str, str, str] | None:
     """Returns the name, reason and remedy of the objection to a call outside of a training step."""
     operations = torch.distributed.ReduceOp
     guard = "guard that line with torch.distributed.is_initialized()"
@@ -66,7 +68,7 @@ def judge_call(name: str, given: Given, line: SourceLine, size: int) -> tuple[st
         reason = f"gathers in {line.describe()}, where each process has all examples"
         return "gathered-copies", f"trainer {reason}, so it gets each one {size} times", guard
     counting = operations.SUM, operations.PRODUCT, operations.BXOR
-    if "reduce" in name and any(given.get("op", operations.SUM) == op for op in counting):
+    if "reduce" in name and any(call.arguments.get("op", operations.SUM) == op for op in counting):
         return (
             "summed-total",
             f"trainer sums over its processes in {line.describe()}, where each has all examples, "

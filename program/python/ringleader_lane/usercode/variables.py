@@ -9,7 +9,6 @@ import os
 import re
 import sys
 from collections.abc import Iterable, Iterator
-from types import FrameType
 from typing import Any
 
 from ..core.patching import replace_attributes
@@ -20,14 +19,14 @@ INHERITED = dict(os.environ)  # before the program has set any
 JOB_ID = "RINGLEADER_JOB_ID"  # only a worker's loader has this variable
 # Each machine, login, allocation or tracker has its own values for these.
 OF_SESSION = re.compile(
-    r"(SLURMD?|SRUN|SBATCH|PBS|LSB|LSF|SGE|_?CONDOR|KUBERNETES|K8S|POD|NOMAD|RAY|ECS|MASTER"
+    r"(SLURMD?|SRUN|SBATCH|PBS|LSB|LSF|SGE|_?CONDOR|KUBERNETES|K8S|POD|NOMAD|RAY|ECS"
     r"|_?CONDA|MAMBA|VIRTUAL_ENV|PYENV|UV|PIP|SSH|TMUX|TERM|XDG|LC|LD|DBUS|LMOD|GITHUB|CI|RUNNER"
     r"|JUPYTER|JPY|VSCODE|PYCHARM|COLAB|KAGGLE|SINGULARITY|APPTAINER|CUDA|NVIDIA|ROCR|HIP|NCCL|GLOO"
     r"|OMP|MKL|OPENBLAS|XLA|TORCH|PYTORCH|TORCHINDUCTOR|TRITON|TOKENIZERS|HF_HUB|HF_DATASETS"
     r"|WANDB|MLFLOW|COMET|NEPTUNE|RINGLEADER)(_\w+)?|PYTHON\w*|\w+_(CACHE|CACHE_DIR|PROXY|proxy)"
     r"|USER|USERNAME|LOGNAME|HOME|HF_HOME|SHELL|SHLVL|HOST|HOSTNAME|NODE_NAME|PATH|PWD|OLDPWD|_|TZ"
-    r"|TMPDIR|TMP|TEMP|LANG|LANGUAGE|COLORTERM|NO_COLOR|COLUMNS|LINES|(WAYLAND_)?DISPLAY|STY|NSLOTS"
-    r"|JOB_ID|INVOCATION_ID|(LOCAL_|NODE_|GROUP_)?RANK|(LOCAL_)?WORLD_SIZE"
+    r"|TMPDIR|TMP|LANG|LANGUAGE|COLORTERM|NO_COLOR|COLUMNS|LINES|(WAYLAND_)?DISPLAY|STY|NSLOTS"
+    r"|JOB_ID|INVOCATION_ID|MASTER_(ADDR|PORT)|(LOCAL_|NODE_|GROUP_)?RANK|(LOCAL_)?WORLD_SIZE"
 )
 reads = collections.Counter[str]()
 unchanged: set[str] = set()  # those that it has read before it has set them, as from a .env
@@ -114,12 +113,9 @@ def list_missing() -> set[str]:
     return {name for name in names if not OF_SESSION.fullmatch(name)}
 
 
-def list_copied(frame: FrameType, names: Iterable[str]) -> list[str]:
-    """Returns those names that a function has, if it reads PATH only to copy the environment.
-
-    Reads of the copy cannot be watched, and most copies are merely passed to a subprocess.
-    """
+def list_named(names: Iterable[str]) -> list[str]:
+    """Returns those names that the function spells which is listing the environment."""
+    frame = sys._getframe(2)
     while frame.f_globals.get("__name__") in RELAYS and frame.f_back:
         frame = frame.f_back
-    named = frame.f_code.co_consts
-    return [name for name in names if name in named and "PATH" not in named]
+    return [name for name in names if name in frame.f_code.co_consts]

@@ -37,7 +37,7 @@ from .ownership import (
     read_variables,
 )
 from .stored import stored
-from .variables import list_copied
+from .variables import list_named
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -104,7 +104,7 @@ class World:
     is_in_hook: ClassVar[bool] = False  # between two steps
     examples: ClassVar[int] = 0  # of a step
     has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
-    has_answered: ClassVar[bool] = False  # the user's code has got size from one of VARIABLES
+    has_answered: ClassVar[bool] = False  # the user's code has got a launcher's variable
     # The size that answers_size has given, or 0. The code may remember it where size is hidden.
     remembered: ClassVar[int] = 0
     asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
@@ -253,10 +253,12 @@ def answer_without_group(name: str) -> None:
         is_in_step = World.size and not World.is_in_hook and not stored.is_loading
         if is_in_step:  # the preflight measures its effect
             World.sites[find_site().stack] = line.origin.describe()
-        elif found := judge_call(
-            name, signature.bind(*arguments, **keywords).arguments, line, size
-        ):
-            object_or_note(*found)
+        elif found := judge_call(name, signature.bind(*arguments, **keywords), line, size):
+            kind, reason, remedy = found
+            if needs_correction(REAL_PROCESSES):
+                add_objection(kind, "trainer", reason, remedy)
+            elif (note := f"{reason}; {remedy}") not in World.notes:  # the run began without it
+                World.notes.append(note)
         return call_alone(name, signature, size, *arguments, **keywords)
 
     @functools.wraps(plain)
@@ -286,14 +288,6 @@ def answer_without_group(name: str) -> None:
     for module in list(sys.modules.values()):  # the program may have imported it by name
         if read_variables(module).get(name) is plain and is_users_module(module):
             setattr(module, name, call)
-
-
-def object_or_note(name: str, reason: str, remedy: str) -> None:
-    """A run that began without the objection only gets a note."""
-    if needs_correction(REAL_PROCESSES):
-        add_objection(name, "trainer", reason, remedy)
-    elif (note := f"{reason}; {remedy}") not in World.notes:
-        World.notes.append(note)
 
 
 @functools.cache
@@ -381,16 +375,13 @@ def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractCont
 def watch_variables() -> None:
     """Answers for VARIABLES. If they were really set, Accelerate would form a group of its own."""
     kind: Any = type(os.environ)
-    plain, is_compiling = kind.__getitem__, find_compile_test()
+    plain, list_plain, is_compiling = kind.__getitem__, kind.__iter__, find_compile_test()
 
     def is_missing(environment: Any, name: str) -> bool:
-        with contextlib.suppress(KeyError):
-            plain(environment, name)
-            return False
-        return True
+        return name not in list_plain(environment)
 
     def read(environment: Any, name: str) -> object:
-        if name not in (*VARIABLES, *RANK_VARIABLES, "PATH") or is_compiling():
+        if name not in VARIABLES + RANK_VARIABLES or is_compiling():
             return plain(environment, name)
         line, caller = find_calling_line(), sys._getframe(1)
         if line.origin.is_library():
@@ -399,29 +390,39 @@ def watch_variables() -> None:
         size = World.size or World.hidden or World.remembered
         is_needed = size > 1 and caller.f_globals.get("__name__") not in RELAYS
         is_needed = is_needed and is_missing(environment, name)
-        if name == "PATH":
-            for copied in list_copied(caller, VARIABLES) if World.size > 1 else ():
-                note = explain_read(f"the variable {copied}", World.size)
-                object_or_note("copied-environment", *note.split("; ", 1))
-        elif name in RANK_VARIABLES:
+        is_needed = is_needed and (World.has_answered or needs_correction(REAL_PROCESSES))
+        if is_needed:  # it will go on as under that launcher
+            World.has_answered, World.remembered = True, size
+        if name in RANK_VARIABLES:
             # Installed packages read these to choose a device, or to find out who logs.
             if not is_installed(line.origin.path):
                 record_read(line)
-            if is_needed and (World.has_answered or needs_correction(REAL_PROCESSES)):
+            if is_needed:
                 return "0"
         elif (
             is_missing(environment, name) and caller.f_code.co_name != "pop" and answers_size(line)
         ):
             World.has_answered = True
             return str(World.size)
-        elif is_needed and (World.has_answered or needs_correction(REAL_PROCESSES)):
-            World.remembered = size
+        elif is_needed:
             return str(size)
         else:
             record_read(line, f"the variable {name}")
         return plain(environment, name)
 
-    kind.__getitem__ = read
+    def list_names(environment: Any) -> Iterator[str]:
+        """Reads of a copy cannot be watched, so it has the VARIABLES that its function names."""
+        names = list(list_plain(environment))
+        for name in () if is_compiling() else list_named(VARIABLES):
+            if name in names or (line := find_calling_line()).origin.is_library():
+                continue
+            if answers_size(line, is_later=True):
+                names.append(name)
+            else:
+                record_read(line, f"the variable {name}")
+        return iter(names)
+
+    kind.__getitem__, kind.__iter__ = read, list_names
 
 
 def explain_site(file: str, processes: int) -> str:
