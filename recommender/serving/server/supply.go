@@ -27,12 +27,14 @@ func (w *worker) findWithinLimit(q *query, user []float32) error {
 				}
 			}
 		}
-		if free == 0 || len(further.found) < w.countFound(q) {
+		if free == 0 || len(further.found) < w.countFound(&further) {
 			return nil
 		}
 		if round == 0 {
 			further.blocked = slices.Clone(q.blocked)
+			further.ranker = nil // it has its candidates, so only the free places need items
 		}
+		further.count = free
 		for _, found := range further.found {
 			further.blocked.Add(found.index)
 		}
