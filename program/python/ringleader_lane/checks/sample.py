@@ -18,8 +18,9 @@ from ..runtime.program import Program
 
 FIRST, GROWTH = 64, 4  # hashes cover 64 examples, 256, 1024 and so on
 MAX_EXAMPLES, MAX_BYTES = 1 << 16, 64 << 20
-MIN_COMPUTED = 4 << 10  # bytes that an example counts at least, if the program's code makes it
 MAX_SECONDS = 30.0  # keeps a data set with very slow examples from delaying each start for hours
+# Beyond this many examples that the program's code computes, a sample grows only if that is quick.
+MANY_COMPUTED, QUICK_SECONDS = 1 << 14, 5.0
 SELECTED_BYTES = 1 << 20
 
 
@@ -64,9 +65,9 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
                 add_value(digest, read_batch(program, program.data, indices[at : at + batch]))
         hashes.append((end, digest.sha.hexdigest()[:12]))
         done, end = end, min(GROWTH * end, size)
-        cost = digest.size if is_ready else max(digest.size, MIN_COMPUTED * done)
-        is_slow = (time.monotonic() - began) * end > MAX_SECONDS * done
-        if not wanted and (cost * end > MAX_BYTES * done or is_slow):
+        seconds = MAX_SECONDS if is_ready or end <= MANY_COMPUTED else QUICK_SECONDS
+        is_slow = (time.monotonic() - began) * end > seconds * done
+        if not wanted and (digest.size * end > MAX_BYTES * done or is_slow):
             break
     return hashes
 
