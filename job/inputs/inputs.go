@@ -183,7 +183,8 @@ func CompareSamples(earlier, later string, w Wording) (found []objection.Objecti
 		case kind == ofVariable && differsInVariable(before, hash):
 			found = append(found, objection.Variable.ObjectTo(name, "the program reads another value than "+w.Than, w.OfValues))
 		case kind == ofArray && strings.HasPrefix(before, hash[:min(len(hash), typeDigits)]):
-			found = append(found, objection.Array.ObjectTo(name, "the program's data set holds other values than "+w.Than, w.OfData))
+			remedy := "seed each random generator that the program creates, or " + w.OfData
+			found = append(found, objection.Array.ObjectTo(name, "the program's data set holds other values than "+w.Than, remedy))
 		}
 	}
 	return found
