@@ -41,7 +41,8 @@ SIZES = {
 
 
 def name_all(prefix: str, numbers: np.ndarray) -> np.ndarray:
-    return np.char.add(prefix, numbers.astype(str))
+    names: np.ndarray = np.char.add(prefix, numbers.astype(str))
+    return names
 
 
 def write_table(folder: Path, day: int, size: Size, columns: dict[str, np.ndarray]) -> None:

@@ -32,7 +32,16 @@ type rewrite struct{ commands, pattern, replacement string }
 
 // corrections turn wrong output of the last release into today's. Give each a comment with its
 // reason, and empty the list at a release.
-var corrections = []rewrite{}
+var corrections = []rewrite{
+	// job show has two more rows behind the store. The second has the longest name of this job.
+	{`^job show project$`, `(?m)^([a-z][a-z ]{9})  `, "${1}    "},
+	{`^job show (finished|tuesday)$`, storeRow, "${0}device hours  0.0007\n"},
+	{`^job show failed$`, storeRow, "${0}device hours  0.0006\n"},
+	{`^job show project$`, storeRow, "${0}device hours  0.0010\n"},
+	{`^job show (finished|failed|project|tuesday|tuesday-rest)$`, storeRow, "${0}inputs        all 35 examples\n"},
+}
+
+const storeRow = `(?m)^store  .*\n`
 
 // volatile hides what differs between any two processes, and the widths of its columns.
 var volatile = []rewrite{
