@@ -109,7 +109,7 @@ type WrittenRecorder struct {
 	isKept bool
 }
 
-// Record adds files, or replaces those of the same name. The next call repeats a failed write.
+// Record adds files, or updates the ones that it has. The next call retries a failed write.
 func (r *WrittenRecorder) Record(ctx context.Context, store Store, files Written) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

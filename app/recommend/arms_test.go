@@ -88,7 +88,7 @@ func TestRollout(t *testing.T) {
 		}
 		return answer.Arm
 	}
-	// awaitArm returns the arm of each user, once so many have the wanted one.
+	// awaitArm waits until enough users have the wanted arm, and returns each user's arm.
 	awaitArm := func(wanted string, least int) []string {
 		for {
 			arms, count := make([]string, users), 0

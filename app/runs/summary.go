@@ -147,7 +147,7 @@ func (s *Summary) readCheckpoint(
 	return record, nil
 }
 
-// readBest ranks the evaluations. The record is that of the checkpoint at s.Steps.
+// readBest ranks the evaluations. record comes from the checkpoint at s.Steps.
 func (s *Summary) readBest(ctx context.Context, run curves.StoredRun, record checkpoints.Record) error {
 	ranking, err := curves.ReadRunRanking(ctx, job.Best{}, record, s.Steps, run)
 	if steps := ranking.ListSteps(); len(steps) > 0 && ranking.Metric.Name != "" {

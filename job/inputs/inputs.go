@@ -214,7 +214,8 @@ func CompareTraining(was, now *job.Program) Alike {
 	versionsBefore, gradientBefore, _ := strings.Cut(was.Numerics, " gradient ")
 	versionsNow, gradientNow, _ := strings.Cut(now.Numerics, " gradient ")
 	before, fields := readFields(was.DataSample), readFields(now.DataSample)
-	hasSameValues, hasSameGradient := agree(before[valuesField], fields[valuesField]), agree(gradientBefore, gradientNow)
+	hasSameValues := agree(before[valuesField], fields[valuesField])
+	hasSameGradient := agree(gradientBefore, gradientNow)
 	if !agree(versionsBefore, versionsNow) { // they compute other bits anyway
 		hasSameGradient = hasSameValues
 	}
