@@ -76,7 +76,10 @@ func (db *database) bindColumn(ctx context.Context, option, text, relation strin
 			return "", "", fmt.Errorf("%s %q: there is no column %q; the columns are: %s", option, text, found[1], columnNames(have))
 		}
 	}
-	expression = "(" + text + "\n)" // the new line ends a comment
+	if expression, err = db.editExpression(ctx, text, keepZones); err != nil {
+		return "", "", fmt.Errorf("%s %q: %w", option, text, err)
+	}
+	expression = "(" + expression + "\n)" // the new line ends a comment
 	is, err := db.describeColumns(ctx, "(SELECT "+expression+" AS v FROM "+relation+")")
 	if err != nil {
 		return "", "", fmt.Errorf("%s %q: %w; the columns are: %s%s", option, text, err, columnNames(have), adviseExpression(text, have, err))
@@ -133,9 +136,10 @@ func (db *database) createTypedView(ctx context.Context, name, relation string, 
 	return times, db.Exec(ctx, "CREATE OR REPLACE VIEW "+name+" AS SELECT "+list+" FROM "+relation)
 }
 
-// presentSQL returns a text, or null if it stands for a missing value.
+// presentSQL returns a text without blanks around it, or null if it stands for a missing value.
 func presentSQL(text string) string {
-	return "CASE WHEN NOT " + missingSQL("trim("+text+")") + " THEN " + text + " END"
+	text = "trim(" + text + ")"
+	return "CASE WHEN NOT " + missingSQL(text) + " THEN " + text + " END"
 }
 
 // findType returns the expression that converts a text column to the type of all its values, or "".
@@ -145,10 +149,10 @@ func (db *database) findType(ctx context.Context, relation, column string) (type
 		"TRY_CAST(" + value + " AS BIGINT)",
 		"TRY_CAST(" + db.decimalSQL(value) + " AS DOUBLE)",
 		"make_timestamp_ms(" + dateSQL(value, "%Y-%m-%d") + ")",
-		"CASE WHEN lower(" + column + ") IN ('true', 'false') THEN lower(" + column + ") = 'true' END",
+		"CASE lower(" + value + ") WHEN 'true' THEN true WHEN 'false' THEN false END",
 	}
 	// A cast to an integer would round "1.5", and change "007".
-	counts := []string{"count(CASE WHEN CAST(" + types[0] + " AS VARCHAR) = " + column + " THEN 1 END)"}
+	counts := []string{"count(CASE WHEN CAST(" + types[0] + " AS VARCHAR) = " + value + " THEN 1 END)"}
 	for _, t := range types[1:] {
 		counts = append(counts, "count("+t+")")
 	}

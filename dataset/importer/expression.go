@@ -2,13 +2,10 @@ package importer
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/ringleader-dev/ringleader/dataset/internal/duck"
 )
 
 // An expression sees a column of CSV and JSON files as text, numbers or times. Times are more than
@@ -48,6 +45,8 @@ var joining = regexp.MustCompile(`\|\||concat`)
 
 var isoDate = regexp.MustCompile(`^\s*[0-9]{4}-[0-9]{2}`)
 
+var timeType = regexp.MustCompile(`(?i)^(date|timestamp)`)
+
 // operandUse returns the use of the direct operands of a node of DuckDB's syntax tree.
 func operandUse(node map[string]any) use {
 	kind, _ := node["type"].(string)
@@ -56,8 +55,7 @@ func operandUse(node map[string]any) use {
 		name, _ := node["function_name"].(string)
 		return textUses[name]
 	case "CAST":
-		to, _ := node["cast_type"].(map[string]any)
-		if id, _ := to["id"].(string); id == "DATE" || strings.HasPrefix(id, "TIMESTAMP") {
+		if timeType.MatchString(readField(node, "type_expr", "type_name")) {
 			return useTime
 		}
 	case "BETWEEN":
@@ -76,8 +74,7 @@ func hasISODate(node map[string]any) bool {
 	operands, _ := node["children"].([]any)
 	for _, x := range append(operands, node["left"], node["right"]) {
 		constant, _ := x.(map[string]any)
-		value, _ := constant["value"].(map[string]any)
-		if text, _ := value["value"].(string); isoDate.MatchString(text) || constant["class"] == "CAST" {
+		if isoDate.MatchString(readField(constant, "literal", "text")) || constant["class"] == "CAST" {
 			return true
 		}
 	}
@@ -107,36 +104,9 @@ func renameColumns(node any, as use, rename func(name string, as use) string) {
 	}
 }
 
-// rewriteExpression renames the columns of an expression. It returns the text as it is if no name
-// changes, or if DuckDB cannot parse it.
+// rewriteExpression renames the columns of an expression.
 func (db *database) rewriteExpression(ctx context.Context, text string, rename func(name string, as use) string) (string, error) {
-	var tree string
-	if err := db.QueryRow(ctx, "SELECT CAST(json_serialize_sql("+duck.QuoteText("SELECT ("+text+"\n)")+") AS VARCHAR)", &tree); err != nil {
-		return text, ctx.Err()
-	}
-	decoder := json.NewDecoder(strings.NewReader(tree))
-	decoder.UseNumber()
-	var root map[string]any
-	if err := decoder.Decode(&root); err != nil || root["error"] != false {
-		return text, err
-	}
-	changed := false
-	renameColumns(root, useAny, func(name string, as use) string {
-		other := rename(name, as)
-		changed = changed || other != name
-		return other
-	})
-	if !changed {
-		return text, nil
-	}
-	edited, err := json.Marshal(root)
-	if err != nil {
-		return text, err
-	}
-	if err := db.QueryRow(ctx, "SELECT json_deserialize_sql(CAST("+duck.QuoteText(string(edited))+" AS JSON))", &text); err != nil {
-		return text, err
-	}
-	return strings.TrimPrefix(text, "SELECT "), nil
+	return db.editExpression(ctx, text, func(root map[string]any) { renameColumns(root, useAny, rename) })
 }
 
 // bindExpression turns an expression of the user into one over the typed view. Functions such as
@@ -161,6 +131,9 @@ func (db *database) bindExpression(ctx context.Context, c *optionColumn, view st
 		})
 		if refused != nil && !all {
 			return refused
+		}
+		if rewriteErr == nil {
+			text, rewriteErr = db.editExpression(ctx, text, castZonedLimits)
 		}
 		if rewriteErr != nil {
 			return rewriteErr

@@ -117,7 +117,11 @@ func (db *database) loadQuery(ctx context.Context, sources []string) error {
 	if err != nil {
 		return err
 	}
-	err = db.Exec(ctx, "CREATE TABLE shown_rows AS "+strings.TrimRight(string(text), "; \t\r\n"))
+	query, err := db.readQuery(ctx, string(text))
+	if err != nil {
+		return err
+	}
+	err = db.Exec(ctx, "CREATE TABLE shown_rows AS "+query)
 	if err != nil && strings.Contains(err.Error(), "httpfs") {
 		return fmt.Errorf("%s: a query can read only local files: give the option requests the table on S3 itself, "+
 			"which is read with the log's options user, time and item", sources[0])

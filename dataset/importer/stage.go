@@ -32,7 +32,11 @@ type optionColumn struct {
 // latter have more columns.
 func (db *database) stageRows(ctx context.Context, o *Options, relation string, more ...*optionColumn) (timeKind string, err error) {
 	if o.SQL != "" {
-		relation = "(" + strings.TrimRight(o.SQL, "; \t\r\n") + "\n)"
+		query, err := db.readQuery(ctx, o.SQL)
+		if err != nil {
+			return "", fmt.Errorf("sql: %w", err)
+		}
+		relation = "(" + query + "\n)"
 		if err := db.takeQueryColumns(ctx, o, relation); err != nil {
 			return "", err
 		}
