@@ -20,7 +20,7 @@ func (a *agent) beginDraining() {
 	}
 	if a.running != nil {
 		a.cfg.Log.Info("draining: leaving after the current step")
-		a.running.requestDrain()
+		a.running.control.requestDrain()
 	} else if h := a.currentHolding(); h != nil {
 		a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Holding{Holding: h}})
 	}
@@ -34,9 +34,9 @@ func (a *agent) leaveAtDeadline() (mayStore bool) {
 	if g == nil {
 		return false
 	}
-	g.leave(errDrained) // a fault to the other members, so they do not wait for this one
+	g.control.leave(errDrained) // a fault to the other members, so they do not wait for this one
 	a.reportLeaving(<-a.ended)
-	return !g.assign.StoreOnly
+	return !g.as.StoreOnly
 }
 
 func (a *agent) reportStoring() {
@@ -52,7 +52,7 @@ func (a *agent) rescueState(ctx context.Context) {
 	if g == nil || h.GetStep() <= 0 || a.replicaOf(h.JobId) != g.replica {
 		return
 	}
-	log := a.cfg.Log.With("job", h.JobId, "step", h.Step, "store", g.spec.How.Store)
+	log := a.cfg.Log.With("job", h.JobId, "step", h.Step, "store", g.as.spec.How.Store)
 	if err := a.awaitStored(ctx, g, h); err != nil {
 		log.Error("leaving with a state that is not stored: unless another worker has it, the steps since the last checkpoint are lost", "error", err)
 		return
@@ -81,13 +81,13 @@ func (g *generation) storeHolding(ctx context.Context, h *rpcpb.Holding) error {
 		return errors.New("only a leader could tell whether this state is right")
 	}
 	digest := r.FullDigest()
-	if dir := checkpoints.Dir(step, digest); r.backlog.Stored == dir || g.assign.ResumeUrl == strings.TrimRight(g.spec.How.Store, "/")+"/"+dir {
+	if dir := checkpoints.Dir(step, digest); r.backlog.Stored == dir || g.as.ResumeUrl == strings.TrimRight(g.as.spec.How.Store, "/")+"/"+dir {
 		return nil
 	}
 	if err := r.CheckMemory(); err != nil {
 		return err
 	}
-	if g.assign.StoreOnly && r.backlog.Failure != nil {
+	if g.as.StoreOnly && r.backlog.Failure != nil {
 		return r.backlog.Failure // it has just tried for as long as it may
 	}
 	st, err := r.Snapshot(nil)

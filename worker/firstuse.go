@@ -24,14 +24,14 @@ func (g *generation) watchFirstUses() {
 	if !isLazy {
 		return
 	}
-	w := firstUseWatch{loader: loader, heartbeat: &g.agent.heartbeat, hang: time.Duration(g.spec.How.Deadlines.Hang), note: g.replica.note}
+	w := firstUseWatch{loader: loader, heartbeat: &g.agent.heartbeat, hang: time.Duration(g.as.spec.How.Deadlines.Hang), note: g.replica.note}
 	// The worker must give up by itself: it may train alone, or all members may be stuck alike.
 	w.giveUp = func(err error) {
 		if cfg.Stuck != nil {
 			cfg.Stuck(&DeviceError{Device: cfg.Device.Name(), Err: err})
 		}
 	}
-	g.background.Go(func() { w.followDevice(g.ctx) })
+	g.background.Go(func() { w.followDevice(g.control.ctx) })
 }
 
 // followDevice returns once ctx has ended and no first use is pending. It counts ticks instead of

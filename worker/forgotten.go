@@ -12,7 +12,6 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/claim"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // A leader may not know the job that a worker trains, because a restore has forgotten the job, or
@@ -27,13 +26,13 @@ var (
 // tells the leader what it must know to name the job. The leader's messages wait meanwhile.
 func (a *agent) saveForgotten(ctx context.Context, id string) {
 	g := a.recent
-	if g == nil || g.assign.JobId != id {
+	if g == nil || g.as.JobId != id {
 		return
 	}
 	a.stores.forgotten.Store(id, true)
 	report := func(storedStep int64, err error) {
 		m := &rpcpb.ForgottenJob{
-			Id: id, Owner: g.assign.Owner, Store: g.spec.How.Store, Program: g.spec.What.HasProgram(), StoredStep: storedStep,
+			Id: id, Owner: g.as.Owner, Store: g.as.spec.How.Store, Program: g.as.spec.What.HasProgram(), StoredStep: storedStep,
 		}
 		if err != nil {
 			m.Error = err.Error()
@@ -49,7 +48,7 @@ func (a *agent) saveForgotten(ctx context.Context, id string) {
 		report(0, err)
 		return
 	}
-	a.cfg.Log.Warn("the leader does not know the job; its state is stored", "job", id, "step", h.Step, "store", g.spec.How.Store)
+	a.cfg.Log.Warn("the leader does not know the job; its state is stored", "job", id, "step", h.Step, "store", g.as.spec.How.Store)
 	report(h.Step, nil)
 }
 
@@ -58,7 +57,7 @@ func (a *agent) leaveAfterStep() {
 	if a.running == nil {
 		return
 	}
-	a.running.requestRegroup()
+	a.running.control.requestRegroup()
 	select {
 	case out := <-a.ended:
 		a.reportLeaving(out)
@@ -69,7 +68,7 @@ func (a *agent) leaveAfterStep() {
 
 func (a *agent) storeForgotten(ctx context.Context, g *generation, h *rpcpb.Holding) error {
 	// Unlike the saver, Use waits out a short outage.
-	store := saver.Store{URL: g.spec.How.Store, Open: a.stores.openerFor(h.JobId), Limit: g.storeLimit()}
+	store := g.as.store(a.stores.openerFor(h.JobId))
 	opened := make(chan error, 1)
 	go func() {
 		opened <- store.Use(ctx, func(ctx context.Context, store checkpoints.Store) error { return requireClaim(ctx, store, h.JobId) })
@@ -85,8 +84,8 @@ func (a *agent) storeForgotten(ctx context.Context, g *generation, h *rpcpb.Hold
 	if h.Step <= 0 || a.replicaOf(h.JobId) != g.replica {
 		return errors.New("the worker held no trained state")
 	}
-	if g.rank == 0 { // the scores may have missed the store during an outage
-		a.curves.FlushInBackground(ringleader.JobID(h.JobId), g.makeCurvesTarget(ringleader.Step(h.Step)))
+	if g.as.rank == 0 { // the scores may have missed the store during an outage
+		a.curves.FlushInBackground(ringleader.JobID(h.JobId), g.curves.makeCurvesTarget(ringleader.Step(h.Step)))
 	}
 	return a.awaitStored(ctx, g, h)
 }

@@ -12,12 +12,12 @@ import (
 // isFork tells whether the checkpoint that the generation loads is the source of a fork. The
 // assignment does not say so if the job continues a checkpoint whose digest an earlier version has
 // computed in another way: see isFormerJob in package open.
-func (g *generation) isFork(st *checkpoints.State) bool {
-	return g.assign.Fork || st.Job != g.spec.What.Digest()
+func (l *checkpointLoader) isFork(st *checkpoints.State) bool {
+	return l.as.Fork || st.Job != l.as.spec.What.Digest()
 }
 
 // forkCheckpoint gives the replica what the job of a loaded checkpoint has learned.
-func (g *generation) forkCheckpoint(
+func (l *checkpointLoader) forkCheckpoint(
 	ctx context.Context, store checkpoints.Store, dir string, st *checkpoints.State, m *checkpoints.Manifest,
 ) error {
 	text, err := checkpoints.ReadJob(ctx, store, dir, m)
@@ -28,12 +28,12 @@ func (g *generation) forkCheckpoint(
 		return err
 	}
 	source, unreadable := job.FromCanonical(text) // Go programs may store any JSON
-	w := &g.spec.What
+	w := &l.as.spec.What
 	f := training.Fork{State: st, Digest: m.State}
 	if unreadable == nil {
 		f.Source, f.Reseeded = &source.What, source.What.Seed != w.Seed
 	}
-	notes, err := g.replica.ForkState(ctx, f)
+	notes, err := l.replica.ForkState(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -45,14 +45,14 @@ func (g *generation) forkCheckpoint(
 	}
 	if step := int64(st.Step); !w.HasOwnOptimizer() && step > 0 {
 		rate := fmt.Sprintf("the fork begins at step %d with the rate %.6g",
-			step, training.LearningRate(w.Optimizer, step, int64(g.replica.Steps())))
+			step, training.LearningRate(w.Optimizer, step, int64(l.replica.Steps())))
 		if old := source.What; unreadable == nil && old.Steps > 0 {
 			rate += fmt.Sprintf("; its source had %.6g", training.LearningRate(old.Optimizer, step-1, old.Steps))
 		}
 		notes = append(notes, rate)
 	}
 	for _, note := range notes {
-		g.replica.note(note)
+		l.replica.note(note)
 	}
 	return nil
 }

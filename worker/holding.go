@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -17,8 +16,8 @@ import (
 
 // describeHolding returns what this member knows about its own state and the others', after the
 // generation has ended with err. It drops a state that it knows to be of no use.
-func (g *generation) describeHolding(err error) *rpcpb.Holding {
-	h := &rpcpb.Holding{JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(engine.NoState), Left: true}
+func (e *ending) describeHolding(err error) *rpcpb.Holding {
+	h := &rpcpb.Holding{JobId: e.as.JobId, Generation: e.as.Generation, Step: int64(engine.NoState), Left: true}
 	if fault, ok := errors.AsType[*allreduce.Fault](err); ok {
 		for _, rank := range fault.Diverged {
 			h.Doubted = append(h.Doubted, int32(rank))
@@ -30,47 +29,47 @@ func (g *generation) describeHolding(err error) *rpcpb.Holding {
 	if open, ok := errors.AsType[*engine.OpenComparison](err); ok && len(h.Doubted) == 0 {
 		h.OpenDigest = open.Digest.String()
 	}
-	if g.replica == nil {
+	if e.replica == nil {
 		return h
 	}
-	if g.holdsUncomparedCopy() {
-		g.replica.DropState()
+	if e.holdsUncomparedCopy() {
+		e.replica.DropState()
 	}
-	if g.isWorthHashing() {
-		g.hashHolding(h)
+	if e.isWorthHashing() {
+		e.hashHolding(h)
 	}
-	h.Step = int64(g.replica.StateStep())
+	h.Step = int64(e.replica.StateStep())
 	return h
 }
 
 // holdsUncomparedCopy tells whether this member has copied the state from holders that have not
 // compared theirs yet. As a holder of the next generation it would be a second vote for one of
 // them.
-func (g *generation) holdsUncomparedCopy() bool {
-	as := g.assign
-	return !g.stage.hasJoined() && len(as.Holders) > 1 && !slices.Contains(as.Holders, int32(g.rank)) &&
-		g.replica.StateStep() == ringleader.Step(as.ResumeStep)
+func (e *ending) holdsUncomparedCopy() bool {
+	as := e.as
+	return !e.control.stage.hasJoined() && len(as.Holders) > 1 && !as.isHolder() &&
+		e.replica.StateStep() == ringleader.Step(as.ResumeStep)
 }
 
 // isWorthHashing tells whether this member has a state that it can read, and that a leader will
 // hear of.
-func (g *generation) isWorthHashing() bool {
-	cause := context.Cause(g.ctx)
-	return engine.Fenced && g.replica.StateStep() != engine.NoState && g.replica.DeviceError() == nil &&
+func (e *ending) isWorthHashing() bool {
+	cause := context.Cause(e.control.ctx)
+	return engine.Fenced && e.replica.StateStep() != engine.NoState && e.replica.DeviceError() == nil &&
 		!errors.Is(cause, errReleased) && !errors.Is(cause, errSuperseded) && !errors.Is(cause, errStopping)
 }
 
 // hashHolding adds the digest of the state. If the state is not the one that this member wrote, the
 // member drops it and names itself.
-func (g *generation) hashHolding(h *rpcpb.Holding) {
-	g.replica.WatchMemory(true) // until the next generation joins its ring
-	digest := g.replica.Digest()
-	err := g.replica.CheckMemory()
+func (e *ending) hashHolding(h *rpcpb.Holding) {
+	e.replica.WatchMemory(true) // until the next generation joins its ring
+	digest := e.replica.Digest()
+	err := e.replica.CheckMemory()
 	if err == nil {
 		h.Digest = digest.String()
 		return
 	}
-	g.agent.cfg.Log.Warn("state dropped", "job", h.JobId, "error", err)
-	g.replica.DropState()
-	h.Doubted = append(h.Doubted, int32(g.rank))
+	e.cfg.Log.Warn("state dropped", "job", h.JobId, "error", err)
+	e.replica.DropState()
+	h.Doubted = append(h.Doubted, int32(e.as.rank))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -28,26 +29,33 @@ type jobHost struct {
 	probe string
 }
 
+// hostChecker compares this worker's host with those that train the job.
+type hostChecker struct {
+	as      *assignment
+	replica *replica
+	left    *atomic.Pointer[jobHost] // receives the host for which this worker leaves the job
+}
+
 // compareHosts returns a fault on all members if any of them computes differently than the member
 // that chooseHost returns.
-func (g *generation) compareHosts(ctx context.Context) (err error) {
-	step := g.replica.StateStep()
+func (h *hostChecker) compareHosts(ctx context.Context, group *allreduce.Group) (err error) {
+	step := h.replica.StateStep()
 	first := allreduce.Part{Bytes: make([]byte, hostprobe.MaxText)}
-	if first.Owner, err = g.chooseHost(ctx); err != nil {
+	if first.Owner, err = h.chooseHost(ctx, group); err != nil {
 		return err
 	}
-	if first.Owner == g.rank {
-		copy(first.Bytes, g.replica.source.Model().HostProbe)
+	if first.Owner == h.as.rank {
+		copy(first.Bytes, h.replica.source.Model().HostProbe)
 	}
-	if err := g.group.Gather(ctx, step, hostBucket, []allreduce.Part{first}); err != nil {
+	if err := group.Gather(ctx, step, hostBucket, []allreduce.Part{first}); err != nil {
 		return err
 	}
 	// Members may have been sent different waivers, so each decides only about itself.
-	refusal := g.checkHost(string(bytes.TrimRight(first.Bytes, "\x00")))
-	leaving, err := g.findLowest(ctx, hostBucket+2, refusal != nil)
+	refusal := h.checkHost(string(bytes.TrimRight(first.Bytes, "\x00")))
+	leaving, err := h.findLowest(ctx, group, hostBucket+2, refusal != nil)
 	switch {
 	case refusal != nil:
-		g.replica.DropState() // the leader takes a member without a state for unable
+		h.replica.DropState() // the leader takes a member without a state for unable
 		return refusal
 	case err == nil && leaving >= 0:
 		return &allreduce.Fault{Culprit: leaving, HasCulprit: true, How: "computes differently on its CPU"}
@@ -57,43 +65,43 @@ func (g *generation) compareHosts(ctx context.Context) (err error) {
 
 // chooseHost returns the same member on all of them: a holder of a trained state, or else the first
 // one that computes like the machine that has opened the job, or else rank 0.
-func (g *generation) chooseHost(ctx context.Context) (ringleader.Rank, error) {
-	if holders := g.assign.Holders; len(holders) > 0 && g.assign.ResumeStep > 0 {
+func (h *hostChecker) chooseHost(ctx context.Context, group *allreduce.Group) (ringleader.Rank, error) {
+	if holders := h.as.Holders; len(holders) > 0 && h.as.ResumeStep > 0 {
 		return ringleader.Rank(holders[0]), nil
 	}
-	isAlike := hostprobe.Compare(g.replica.source.Model().HostProbe, g.assign.HostProbe, "") == ""
-	rank, err := g.findLowest(ctx, hostBucket+1, isAlike)
+	isAlike := hostprobe.Compare(h.replica.source.Model().HostProbe, h.as.HostProbe, "") == ""
+	rank, err := h.findLowest(ctx, group, hostBucket+1, isAlike)
 	return max(rank, 0), err
 }
 
 // findLowest returns the lowest rank that passes true, or -1. All members call it.
-func (g *generation) findLowest(ctx context.Context, bucket uint32, isTrue bool) (ringleader.Rank, error) {
-	flags := make([]int32, g.size)
+func (h *hostChecker) findLowest(ctx context.Context, group *allreduce.Group, bucket uint32, isTrue bool) (ringleader.Rank, error) {
+	flags := make([]int32, h.as.size)
 	if isTrue {
-		flags[g.rank] = 1
+		flags[h.as.rank] = 1
 	}
-	err := g.group.SumInt32(ctx, g.replica.StateStep(), bucket, flags)
+	err := group.SumInt32(ctx, h.replica.StateStep(), bucket, flags)
 	return ringleader.Rank(slices.Index(flags, 1)), err
 }
 
 // checkHostOfCheckpoint returns a fault if this worker computes differently than those that have
 // written a checkpoint of the job itself. To continue another job's checkpoint is to ask for this
 // cluster's workers, and the command of a local run has compared its machine already.
-func (g *generation) checkHostOfCheckpoint(m *checkpoints.Manifest) error {
-	if !g.assign.Clearance.GetStored() {
+func (h *hostChecker) checkHostOfCheckpoint(m *checkpoints.Manifest) error {
+	if !h.as.Clearance.GetStored() {
 		return nil
 	}
-	return g.checkHost(m.Libraries[hostprobe.ManifestKey])
+	return h.checkHost(m.Libraries[hostprobe.ManifestKey])
 }
 
 // checkHost returns a fault of this member if it computes differently than the host with a probe.
-func (g *generation) checkHost(probe string) error {
-	err := hostprobe.Check(&g.spec.What, g.replica.source.Model().HostProbe, probe, whereTrained)
-	if err == nil || !g.assign.MayObject {
+func (h *hostChecker) checkHost(probe string) error {
+	err := hostprobe.Check(&h.as.spec.What, h.replica.source.Model().HostProbe, probe, whereTrained)
+	if err == nil || !h.as.MayObject {
 		return nil
 	}
-	g.agent.otherHost.Store(&jobHost{g.assign.JobId, probe})
-	return g.blameSelf(err)
+	h.left.Store(&jobHost{h.as.JobId, probe})
+	return h.as.blameSelf(err)
 }
 
 // recallOtherHost refuses to prepare for a job that this worker has left for its host, so that the

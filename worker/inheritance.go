@@ -23,29 +23,17 @@ import (
 
 // inheritance belongs to the saver's goroutine, except for storing.
 type inheritance struct {
-	url     string // of the checkpoint that the job resumes; empty: there is nothing to inherit
-	spec    *job.Spec
-	rules   rankingRules
-	origins *originWriter
-	record  func(ctx context.Context, step ringleader.Step, scores []curves.Entry)
-	open    func(ctx context.Context, url string) (checkpoints.Store, error)
-	note    func(text string) // adds a line to the job's history
+	url    string // of the checkpoint that the job resumes; empty: there is nothing to inherit
+	spec   *job.Spec
+	rules  rankingRules
+	origin *checkpoints.Origin
+	record func(ctx context.Context, step ringleader.Step, scores []curves.Entry)
+	open   func(ctx context.Context, url string) (checkpoints.Store, error)
+	note   func(text string) // adds a line to the job's history
 
 	isDone  bool
 	found   *rpcpb.Inheritance // nil: nothing
 	storing atomic.Int64       // the step of the newest checkpoint that the generation has begun
-}
-
-func newInheritance(g *generation) *inheritance {
-	return &inheritance{
-		url:     g.assign.InheritUrl,
-		spec:    &g.spec,
-		rules:   g.ranking,
-		origins: &g.origins,
-		record:  g.storeScores,
-		open:    g.agent.cfg.OpenStore,
-		note:    func(text string) { g.replica.note(text) },
-	}
 }
 
 // inheritOnce gives the job's store its inheritance, unless that is done. A checkpoint is worth
@@ -72,7 +60,7 @@ func (in *inheritance) inheritOnce(ctx context.Context, store checkpoints.Store)
 // inheritBest returns the job's run so far, and adds its scores to the job's curves.
 func (in *inheritance) inheritBest(ctx context.Context, from, to checkpoints.Store, dir string) (*rpcpb.Inheritance, error) {
 	heir := runstore.Heir{
-		Spec: in.spec, Origin: in.origins.origin, Validates: in.rules.model().Validates, Storing: ringleader.Step(in.storing.Load()),
+		Spec: in.spec, Origin: in.origin, Validates: in.rules.model().Validates, Storing: ringleader.Step(in.storing.Load()),
 	}
 	found, err := heir.Inherit(ctx, from, to, dir)
 	if found == nil {

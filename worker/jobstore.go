@@ -1,24 +1,23 @@
 package worker
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"path"
 	"sync"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/job/project"
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // storeOpener is the type of Config.OpenStore.
 type storeOpener = func(ctx context.Context, url string) (checkpoints.Store, error)
+
+// jobStoreOpener is jobStores for those that write to one store.
+type jobStoreOpener interface{ openerFor(id string) storeOpener }
 
 // jobStores opens the stores to which jobs write. Checkpoints, curves, logs and outputs all pass
 // it, so each file is in a list of its job before it is in the store.
@@ -97,48 +96,4 @@ func (s listingStore) Sweep(ctx context.Context, prefix string, before time.Time
 		return sweeper.Sweep(ctx, prefix, before)
 	}
 	return 0, nil
-}
-
-// completeStore implements saver.Config.Complete.
-func (g *generation) completeStore(ctx context.Context, store checkpoints.Store) error {
-	if err := g.replica.dataFiles.recordOnce(ctx, store, max(g.runNumber(), checkpoints.FirstRun)); err != nil {
-		g.agent.cfg.Log.Warn("record the program's data files", "job", g.assign.JobId, "error", err)
-	}
-	if err := g.copyProject(ctx, store); err != nil {
-		return err
-	}
-	return g.inheritance.inheritOnce(ctx, store)
-}
-
-// copyProject gives the job's store a copy of its uploaded project or stored files, without which
-// no checkpoint could be exported after the cluster is gone. A checkpoint is worth more than the
-// copy, so an archive that cannot be read is only logged.
-func (g *generation) copyProject(ctx context.Context, store checkpoints.Store) error {
-	archive := cmp.Or(g.spec.What.Program.Archive, g.assign.StoredFiles.GetArchive())
-	if archive == "" {
-		return nil
-	}
-	name := project.NameCopy(archive)
-	// Without the permission to list objects, S3 answers "access denied" for a missing one.
-	if _, err := store.Stat(ctx, name); !errors.Is(err, checkpoints.ErrNotExist) && !errors.Is(err, checkpoints.ErrDenied) {
-		return err
-	}
-	content, err := g.readArchive(ctx, archive)
-	if err != nil {
-		g.agent.cfg.Log.Warn("the store gets no copy of the project", "job", g.assign.JobId, "error", err)
-		return nil
-	}
-	return checkpoints.WriteObject(ctx, store, name, content, false)
-}
-
-func (g *generation) readArchive(ctx context.Context, url string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, g.storeLimit())
-	defer cancel()
-	folder, name := path.Split(url)
-	store, err := g.agent.cfg.OpenStore(ctx, folder)
-	if err != nil {
-		return nil, err
-	}
-	defer store.Close()
-	return checkpoints.ReadObject(ctx, store, name, project.MaxArchive)
 }

@@ -13,6 +13,9 @@ import (
 // electionTime is how long a worker waits for a new leader before it acts without one.
 const electionTime = 2 * time.Second
 
+// leaderLink is the agent for the parts of a generation that only report.
+type leaderLink interface{ sendToLeader(*rpcpb.AttachRequest) }
+
 // followLeader records whether the worker has a leader, and names a path to it that fails.
 func (a *agent) followLeader(e client.Event) {
 	if e.Lost != nil {

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"fmt"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
@@ -35,12 +34,4 @@ func (a *agent) sendNote(id ringleader.JobID, text string) { a.sendNoteWithCause
 
 func (a *agent) sendNoteWithCause(id ringleader.JobID, text, cause string) {
 	a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: string(id), Text: text, Cause: cause}}})
-}
-
-// noteUnshared implements saver.Config.Missed.
-func (g *generation) noteUnshared(rank int) {
-	cfg, other := &g.agent.cfg, g.assign.Members[rank]
-	g.replica.note(fmt.Sprintf("how.store %s is not shared: worker %s on %s does not see the files that worker %s at %s has written. "+
-		"It writes them again, so only its machine has whole checkpoints; want a disk that all machines have mounted, or s3://",
-		g.spec.How.Store, cfg.ID, cfg.Host, other.WorkerId, other.Address))
 }

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"regexp"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/worker/engine"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -23,17 +21,25 @@ type outcome struct {
 // rpcPrefix is what gRPC puts before the text of an error. Users read how a generation ended.
 var rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
+// ending works out the outcome of a generation whose goroutine has stopped training.
+type ending struct {
+	as      *assignment
+	control *control
+	replica *replica // nil if it was not opened
+	cfg     *Config
+}
+
 // explainEnd describes the end of the generation by its error, which is nil after a planned end.
-func (g *generation) explainEnd(err error) outcome {
-	o := outcome{Holding: g.describeHolding(err)}
+func (e *ending) explainEnd(err error) outcome {
+	o := outcome{Holding: e.describeHolding(err)}
 	o.Reason = rpcpb.LeftReason_LEFT_REASON_FAULT
 	if err == nil {
 		o.Reason = rpcpb.LeftReason_LEFT_REASON_PLANNED
 		return o
 	}
-	if g.ctx.Err() != nil {
+	if e.control.ctx.Err() != nil {
 		// The error follows from the end of the generation, and no member is to blame.
-		o.How = context.Cause(g.ctx).Error()
+		o.How = context.Cause(e.control.ctx).Error()
 		return o
 	}
 	o.How = rpcPrefix.ReplaceAllString(err.Error(), "")
@@ -43,14 +49,14 @@ func (g *generation) explainEnd(err error) outcome {
 	switch fault, isFault := errors.AsType[*allreduce.Fault](err); {
 	case training.IsJobError(err):
 		o.jobErr = err
-	case isFault && fault.HasCulprit && len(fault.Diverged) < g.size:
+	case isFault && fault.HasCulprit && len(fault.Diverged) < e.as.size:
 		// If all states differ, the first member in the list is not more to blame than the others.
-		if fault.Culprit < 0 || int(fault.Culprit) >= g.size {
+		if fault.Culprit < 0 || int(fault.Culprit) >= e.as.size {
 			break // a neighbour sent this rank while the links were opened
 		}
-		o.Culprit, o.Hung = g.assign.Members[fault.Culprit].WorkerId, fault.Hung
+		o.Culprit, o.Hung = e.as.Members[fault.Culprit].WorkerId, fault.Hung
 		o.Relayed = fault.Relayed
-		if fault.Culprit == g.rank && fault.Err != nil {
+		if fault.Culprit == e.as.rank && fault.Err != nil {
 			o.How = rpcPrefix.ReplaceAllString(fault.Err.Error(), "")
 		} else if fault.How == allreduce.HowCut {
 			o.How = fault.How
@@ -67,30 +73,16 @@ func isOwnFault(err error) bool {
 
 // checkDevice looks after an error whether the device has failed. It returns the error that
 // explains the end of the generation, and a *DeviceError or nil.
-func (g *generation) checkDevice(err error) (_, deviceErr error) {
-	if err == nil || g.replica == nil {
+func (e *ending) checkDevice(err error) (_, deviceErr error) {
+	if err == nil || e.replica == nil {
 		return err, nil
 	}
-	broken := g.replica.DeviceError()
+	broken := e.replica.DeviceError()
 	if broken == nil {
 		return err, nil
 	}
 	if !errors.Is(err, broken) {
-		err = g.blameSelf(broken)
+		err = e.as.blameSelf(broken)
 	}
-	return err, &DeviceError{g.agent.cfg.Device.Name(), broken}
-}
-
-// blameSelf makes an error of this member a fault that names the member. The coordinator then gives
-// the job to other workers, and fails the job if no worker can train it.
-func (g *generation) blameSelf(err error) error {
-	if training.IsJobError(err) || errors.As(err, new(*allreduce.Fault)) {
-		return err
-	}
-	fault := &allreduce.Fault{Culprit: g.rank, HasCulprit: true, How: "gave up", Err: err}
-	if changed, ok := errors.AsType[*engine.ChangedError](err); ok {
-		// The other members have a good state, and must not get this one.
-		fault.How, fault.Err, fault.Diverged = changed.Error(), nil, []ringleader.Rank{g.rank}
-	}
-	return fault
+	return err, &DeviceError{e.cfg.Device.Name(), broken}
 }

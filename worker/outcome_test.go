@@ -14,7 +14,7 @@ import (
 // TestFullDiskIsTheWorkersFault checks that the reason of a left generation tells a fault of this
 // machine from one that may be the job's.
 func TestFullDiskIsTheWorkersFault(t *testing.T) {
-	g := &generation{ctx: t.Context(), size: 1, assign: &rpcpb.Assign{Members: []*rpcpb.Member{{WorkerId: "w"}}}}
+	g := testGeneration(t, 1, 0)
 	for _, test := range []struct {
 		err  error
 		want rpcpb.LeftReason
@@ -22,8 +22,8 @@ func TestFullDiskIsTheWorkersFault(t *testing.T) {
 		{fmt.Errorf("open data: %w", &training.MachineError{Err: syscall.ENOSPC}), rpcpb.LeftReason_LEFT_REASON_OWN_FAULT},
 		{errors.New("open data: no such file"), rpcpb.LeftReason_LEFT_REASON_FAULT},
 	} {
-		if out := g.explainEnd(g.blameSelf(test.err)); out.Reason != test.want || out.Culprit != "w" {
-			t.Errorf("%v: reason %v of worker %q, want %v of w", test.err, out.Reason, out.Culprit, test.want)
+		if out := g.newEnding().explainEnd(g.as.blameSelf(test.err)); out.Reason != test.want || out.Culprit != "a" {
+			t.Errorf("%v: reason %v of worker %q, want %v of a", test.err, out.Reason, out.Culprit, test.want)
 		}
 	}
 }
@@ -31,10 +31,10 @@ func TestFullDiskIsTheWorkersFault(t *testing.T) {
 // TestCutLinkHasOneSentence: the neighbour of a lost member has the error of the link, and the
 // other members have what the neighbour passes on.
 func TestCutLinkHasOneSentence(t *testing.T) {
-	g := &generation{ctx: t.Context(), size: 2, assign: &rpcpb.Assign{Members: []*rpcpb.Member{{WorkerId: "a"}, {WorkerId: "b"}}}}
+	g := testGeneration(t, 2, 0)
 	seen := &allreduce.Fault{Culprit: 1, HasCulprit: true, How: allreduce.HowCut, Err: syscall.ECONNRESET}
 	for _, err := range []error{seen, allreduce.UnmarshalCause(allreduce.MarshalCause(seen))} {
-		if out := g.explainEnd(fmt.Errorf("step 3: %w", err)); out.How != allreduce.HowCut || out.Culprit != "b" {
+		if out := g.newEnding().explainEnd(fmt.Errorf("step 3: %w", err)); out.How != allreduce.HowCut || out.Culprit != "b" {
 			t.Errorf("%v: worker %q: %s", err, out.Culprit, out.How)
 		}
 	}

@@ -144,26 +144,26 @@ type linkReport struct {
 }
 
 // measureLink returns what an outgoing link has sent to another machine.
-func (g *generation) measureLink(l *countedLink) grpclink.Load {
+func (r *ringLinks) measureLink(l *countedLink) grpclink.Load {
 	if grpclink.Path(l.Link) == "stream" {
-		return g.agent.peers.measureStreams(l.address)
+		return r.peers.measureStreams(l.address)
 	}
 	return grpclink.MeasureLoad(l.Link)
 }
 
 // reportLink tells the leader now and then what this member has sent to another machine.
-func (g *generation) reportLink() {
-	l := g.outgoing[allreduce.CrossRing]
+func (r *ringLinks) reportLink() {
+	l := r.outgoing[allreduce.CrossRing]
 	if l == nil {
-		l = g.outgoing[allreduce.GangRing]
+		l = r.outgoing[allreduce.GangRing]
 	}
 	if l == nil || time.Since(l.reported.at) < linkPause {
 		return
 	}
-	last, now := l.reported, linkReport{g.measureLink(l), time.Now()}
+	last, now := l.reported, linkReport{r.measureLink(l), time.Now()}
 	if l.reported = now; !last.at.IsZero() && now.Bytes > last.Bytes {
-		g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_LinkLoad{LinkLoad: &rpcpb.LinkLoad{
-			JobId: g.assign.JobId, Generation: g.assign.Generation, To: l.to, Bytes: now.Bytes - last.Bytes,
+		r.leader.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_LinkLoad{LinkLoad: &rpcpb.LinkLoad{
+			JobId: r.as.JobId, Generation: r.as.Generation, To: l.to, Bytes: now.Bytes - last.Bytes,
 			BusyMs: (now.Busy - last.Busy).Milliseconds(), PeriodMs: now.at.Sub(last.at).Milliseconds(),
 		}}})
 	}

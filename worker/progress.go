@@ -1,33 +1,51 @@
 package worker
 
 import (
+	"context"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/curves"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
+// progressReporter tells the leader and the curves about completed steps.
+type progressReporter struct {
+	as      *assignment
+	replica *replica
+	end     lastStepper
+	curves  *curves.Recorder
+	open    storeOpener
+	leader  interface {
+		leaderLink
+		setHeldStep(ringleader.Step)
+	}
+
+	speed speed
+}
+
 // reportProgress tells the leader about a completed step. Only rank 0 sends the report.
-func (g *generation) reportProgress(s StepReport) {
-	g.agent.setHeldStep(s.Step)
-	g.speed.addStep(s, g.trailer)
-	g.reportLink()
-	if g.rank != 0 {
+// evaluates says that only the last evaluation remains.
+func (p *progressReporter) reportProgress(s StepReport, tr *exact.Trailer, evaluates bool) {
+	p.leader.setHeldStep(s.Step)
+	p.speed.addStep(s, tr)
+	if p.as.rank != 0 {
 		return
 	}
-	g.speed.computing = average(g.speed.computing, g.measureComputing())
-	total := g.replica.Scalars()
-	users, tokens := g.speed.perSecond()
-	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: &rpcpb.Progress{
-		JobId:        g.assign.JobId,
-		Generation:   g.assign.Generation,
+	p.speed.computing = average(p.speed.computing, p.measureComputing(tr))
+	total := p.replica.Scalars()
+	users, tokens := p.speed.perSecond()
+	p.leader.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: &rpcpb.Progress{
+		JobId:        p.as.JobId,
+		Generation:   p.as.Generation,
 		Step:         int64(s.Step),
-		Steps:        int64(g.countSteps()),
+		Steps:        int64(p.countSteps()),
 		Loss:         s.Loss,
 		Users:        total.Users,
 		Tokens:       total.Tokens,
@@ -35,34 +53,83 @@ func (g *generation) reportProgress(s StepReport) {
 		TimeMs:       time.Now().UnixMilli(),
 		UsersPerS:    users,
 		TokensPerS:   tokens,
-		ShardSeconds: slices.Clone(g.speed.shardSeconds),
-		ComputeShare: g.speed.computeShare(),
-		Evaluates:    s.Step >= g.lastStep() && g.storesBeforeEvaluating(),
+		ShardSeconds: slices.Clone(p.speed.shardSeconds),
+		ComputeShare: p.speed.computeShare(),
+		Evaluates:    evaluates,
 	}}})
 }
 
-// measureComputing returns the seconds for which the average member has computed in the last step.
-func (g *generation) measureComputing() (seconds float64) {
-	for rank, m := range g.assign.Members {
-		seconds += g.trailer.Pace(ringleader.Rank(rank)).Seconds() * float64(len(m.Shards))
+// recordStep adds a completed step to the curves.
+func (p *progressReporter) recordStep(s StepReport, tr *exact.Trailer) {
+	users, _ := p.speed.perSecond()
+	values := []curves.Value{
+		{Name: curves.Loss, Value: s.Loss},
+		{Name: curves.LearningRate, Value: s.LearningRate},
+		{Name: curves.GradientNorm, Value: s.GradientNorm},
+		{Name: curves.UsersPerSecond, Value: users},
+		{Name: curves.WorkerSeconds, Value: s.Seconds * float64(s.Size)},
 	}
-	return seconds / float64(g.size)
+	if _, known := p.replica.LearningRate(); !known {
+		values = slices.Delete(values, 1, 2)
+	}
+	if s.Uncounted { // it has no means
+		values = values[1:]
+	} else {
+		values = append(values, sortFigures(p.replica.Figures(tr))...)
+	}
+	p.curves.AddStep(curves.Entry{Step: s.Step, Time: time.Now(), Values: values})
+	if s.Step == p.end.lastStep() {
+		p.curves.StoreNow() // so that a job that has succeeded has its whole curves
+	}
+}
+
+// measureComputing returns the seconds for which the average member has computed in the last step.
+func (p *progressReporter) measureComputing(tr *exact.Trailer) (seconds float64) {
+	for rank, m := range p.as.Members {
+		seconds += tr.Pace(ringleader.Rank(rank)).Seconds() * float64(len(m.Shards))
+	}
+	return seconds / float64(p.as.size)
 }
 
 // countSteps returns the steps of the whole job, or 0 while they are not known.
-func (g *generation) countSteps() ringleader.Step {
-	if last := g.replica.LastStep(0); last != engine.Endless {
+func (p *progressReporter) countSteps() ringleader.Step {
+	if last := p.replica.LastStep(0); last != engine.Endless {
 		return last
 	}
 	return 0
 }
 
 // notePasses says at the end of a stream without epochs that its shards have come unequally far.
-func (g *generation) notePasses() {
-	positions, _ := g.replica.Scalars().Positions.List()
-	if lowest, highest, _ := checkpoints.FindPasses(positions); lowest != highest && g.rank == 0 && g.spec.What.Epochs == 0 {
-		g.replica.note(fmt.Sprintf("the shards end in the passes %d to %d over the stream, so some examples were trained "+
+func (p *progressReporter) notePasses() {
+	positions, _ := p.replica.Scalars().Positions.List()
+	if lowest, highest, _ := checkpoints.FindPasses(positions); lowest != highest && p.as.rank == 0 && p.as.spec.What.Epochs == 0 {
+		p.replica.note(fmt.Sprintf("the shards end in the passes %d to %d over the stream, so some examples were trained "+
 			"more often than others; what.epochs trains each equally often", lowest+1, highest+1))
+	}
+}
+
+// recallEnd returns a function that gives the leader the recorded loss of a job that an earlier
+// attempt has finished, since no step will report one. For other jobs it returns nil.
+func (p *progressReporter) recallEnd(ctx context.Context) (report func()) {
+	as, total := p.as, p.replica.Scalars()
+	if as.rank != 0 || as.ResumeUrl == "" || as.ResumeStep != int64(p.replica.StateStep()) {
+		return nil
+	}
+	m := &rpcpb.Progress{
+		JobId: as.JobId, Generation: as.Generation, Step: as.ResumeStep, Steps: int64(p.countSteps()),
+		Users: total.Users, Tokens: total.Tokens, TimeMs: time.Now().UnixMilli(),
+	}
+	store := as.store(p.open)
+	return func() {
+		// The job also ends without its loss.
+		_ = store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error {
+			origin, err := checkpoints.ReadOrigin(ctx, store, path.Base(as.ResumeUrl))
+			if origin != nil && origin.End != nil && origin.End.Loss != nil {
+				m.Loss = *origin.End.Loss
+				p.leader.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: m}})
+			}
+			return err
+		})
 	}
 }
 

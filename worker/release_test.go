@@ -64,7 +64,7 @@ func TestDeviceErrorOfReplacedGeneration(t *testing.T) {
 	a := g.agent
 	a.cfg.ID, a.running, a.ended = "a", g, make(chan outcome, 1)
 	a.ended <- outcome{deviceErr: broken}
-	a.acceptAssignment(t.Context(), &rpcpb.Assign{JobId: "job", Generation: 4, Members: g.assign.Members})
+	a.acceptAssignment(t.Context(), &rpcpb.Assign{JobId: "job", Generation: 4, Members: g.as.Members})
 	if !errors.Is(a.deviceErr, broken) || a.running != nil {
 		t.Errorf("device error %v, generation %v: want %v and none", a.deviceErr, a.running, broken)
 	}

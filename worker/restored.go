@@ -11,30 +11,29 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore/written"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
-	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // seekLaterCheckpoints looks into the store of a job whose record comes from a backup. If the job
 // has stored later checkpoints since, it tells the leader and returns an error, so that the next
 // generation resumes from the newest.
-func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
-	as := g.assign
+func (s *stateSource) seekLaterCheckpoints(ctx context.Context) error {
+	as := s.as
 	var found []*rpcpb.CheckpointInfo
-	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
+	store := s.as.store(s.open)
 	err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
-		found, err = g.listOwnCheckpoints(ctx, store, -1, g.lastStep())
+		found, err = listOwnCheckpoints(ctx, as, store, -1, s.end.lastStep())
 		return err
 	})
 	switch {
 	case errors.Is(err, checkpoints.ErrDenied), checkpoints.IsDamage(err):
-		g.replica.note(fmt.Sprintf("the job goes on from what the backup knows, since its store cannot be searched: %v", err))
+		s.replica.note(fmt.Sprintf("the job goes on from what the backup knows, since its store cannot be searched: %v", err))
 		return nil
 	case err != nil:
-		return g.blameSelf(err)
+		return s.as.blameSelf(err)
 	case len(found) == 0 || found[len(found)-1].Step <= as.ResumeStep:
 		return nil
 	}
-	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_CheckpointsFound{
+	s.leader.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_CheckpointsFound{
 		CheckpointsFound: &rpcpb.CheckpointsFound{JobId: as.JobId, Generation: as.Generation, Checkpoints: found},
 	}})
 	return fmt.Errorf("the store has a checkpoint of step %d, which the backup lacks", found[len(found)-1].Step)
@@ -43,8 +42,8 @@ func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
 // listOwnCheckpoints returns the complete checkpoints of the job's run after a step, by increasing
 // step. It leaves out those of other runs, which may have other bits and which the job must not
 // delete. end is the job's last step.
-func (g *generation) listOwnCheckpoints(
-	ctx context.Context, store checkpoints.Store, after int64, end ringleader.Step,
+func listOwnCheckpoints(
+	ctx context.Context, as *assignment, store checkpoints.Store, after int64, end ringleader.Step,
 ) (own []*rpcpb.CheckpointInfo, _ error) {
 	all, err := checkpoints.List(ctx, store, "")
 	all = slices.DeleteFunc(all, func(f checkpoints.Found) bool { return !f.Committed || int64(f.Step) <= after })
@@ -59,7 +58,7 @@ func (g *generation) listOwnCheckpoints(
 		if path.Base(f.Dir) != f.Dir || f.Step > end {
 			continue
 		}
-		isOwn, err := g.mayAdopt(ctx, store, f, lists.Writers(f.Dir, 0), end)
+		isOwn, err := mayAdopt(ctx, as, store, f, lists.Writers(f.Dir, 0), end)
 		if err != nil {
 			return nil, err
 		} else if !isOwn {
@@ -71,7 +70,7 @@ func (g *generation) listOwnCheckpoints(
 		} else if err != nil {
 			return nil, err
 		}
-		if m.Job == g.spec.What.Digest() && m.Dir() == f.Dir && (g.hasClassOf(m) || g.spec.What.Mixed == "allow") {
+		if m.Job == as.spec.What.Digest() && m.Dir() == f.Dir && (as.hasClassOf(m) || as.spec.What.Mixed == "allow") {
 			own = append(own, &rpcpb.CheckpointInfo{Step: int64(f.Step), Directory: f.Dir, StateDigest: m.State.String(), ManifestSha256: sum})
 		}
 	}
@@ -86,9 +85,9 @@ func hasRival(all []*rpcpb.CheckpointInfo, c *rpcpb.CheckpointInfo) bool {
 // mayAdopt reports whether a checkpoint may become one of the job's. writers are the jobs that are
 // known to have written it. Only a restored job takes one that it has not written itself: a job
 // that the backup lacks may have continued the run, and deleted the checkpoints before.
-func (g *generation) mayAdopt(ctx context.Context, store checkpoints.Store, f checkpoints.Found, writers []string, end ringleader.Step) (bool, error) {
-	isWriter := slices.Contains(writers, g.assign.JobId)
-	if !isWriter && !g.assign.Restored {
+func mayAdopt(ctx context.Context, as *assignment, store checkpoints.Store, f checkpoints.Found, writers []string, end ringleader.Step) (bool, error) {
+	isWriter := slices.Contains(writers, as.JobId)
+	if !isWriter && !as.Restored {
 		return false, nil
 	}
 	recorded, err := checkpoints.ReadOrigin(ctx, store, f.Dir)
@@ -97,7 +96,7 @@ func (g *generation) mayAdopt(ctx context.Context, store checkpoints.Store, f ch
 	} else if err != nil {
 		return false, err
 	}
-	own := g.origins.origin
+	own := as.origin
 	isSameRun := slices.ContainsFunc(recorded.ListWriters(), own.IsSameRun)
 	switch {
 	case recorded == nil || own == nil: // an earlier version wrote it, or admitted the job

@@ -35,9 +35,9 @@ func TestAdoptOnlyTheOwnRun(t *testing.T) {
 			store.Set("step-00000010-0123abcd/"+checkpoints.OriginName, text)
 		}
 		g := testGeneration(t, 1, 0)
-		g.origins.origin = own
-		g.assign.Restored = c.restored
-		adopted, err := g.mayAdopt(t.Context(), store, checkpoints.Found{Dir: "step-00000010-0123abcd", Step: 10}, c.writers, 20)
+		g.as.origin = own
+		g.as.Restored = c.restored
+		adopted, err := mayAdopt(t.Context(), g.as, store, checkpoints.Found{Dir: "step-00000010-0123abcd", Step: 10}, c.writers, 20)
 		if err != nil || adopted != c.adopted {
 			t.Errorf("%s: adopted is %v, with %v; expected %v", name, adopted, err, c.adopted)
 		}
@@ -59,19 +59,19 @@ func TestAssignmentAfterTheStateWentBack(t *testing.T) {
 		"with the same number":         {10, &rpcpb.Assign{Term: 10, Index: 50, Generation: 3, CreatedMs: 2000}, true},
 	} {
 		g := testGeneration(t, 1, 0)
-		g.assign.Term = 9
-		g.assign.Index = 50
-		g.assign.CreatedMs = 1000
+		g.as.Term = 9
+		g.as.Index = 50
+		g.as.CreatedMs = 1000
 		a := g.agent
 		a.cfg.ID = "a"
 		a.cfg.Observer = Ignore{}
-		a.newest = g.assign
+		a.newest = g.as.Assign
 		a.handleEvent(t.Context(), client.Event{Connected: &rpcpb.Registered{Term: c.registeredBy}})
 		a.running = g
 		a.ended = make(chan outcome, 1)
 		a.ended <- outcome{deviceErr: errors.New("broken")}
 		c.next.JobId = "job"
-		c.next.Members = g.assign.Members
+		c.next.Members = g.as.Members
 		a.acceptAssignment(t.Context(), c.next)
 		if replaced := a.running == nil; replaced != c.replaces {
 			t.Errorf("%s: replaced is %v; expected %v", name, replaced, c.replaces)

@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/coordinator/history"
 	"github.com/ringleader-dev/ringleader/internal/objection"
 	"github.com/ringleader-dev/ringleader/worker/engine"
-	"github.com/ringleader-dev/ringleader/worker/saver"
 	"github.com/ringleader-dev/ringleader/worker/training"
 )
 
@@ -53,64 +53,79 @@ type spotChecks struct {
 	witnesses int64             // of agreement.ofState; 0: unknown
 }
 
+// spotChecker makes the spot checks of a generation.
+type spotChecker struct {
+	as      *assignment
+	replica *replica
+	group   *allreduce.Group
+	end     lastStepper
+	states  stateComparer
+	stores  jobStoreOpener
+	leader  interface {
+		sendNoteWithCause(id ringleader.JobID, text, cause string)
+	}
+
+	plan spotChecks
+}
+
 // wantsSpotChecks tells whether this member may expect the others to compute the same bits.
-func (g *generation) wantsSpotChecks() bool {
-	w, waivers := &g.spec.What, g.spec.What.Program.Waivers()
+func (s *spotChecker) wantsSpotChecks() bool {
+	w, waivers := &s.as.spec.What, s.as.spec.What.Program.Waivers()
 	isWaived := waivers.Has(string(objection.Disagreement)) || waivers.Has(string(objection.OtherHost))
-	return w.HasProgram() && w.Mixed != "allow" && g.assign.MayObject && !isWaived
+	return w.HasProgram() && w.Mixed != "allow" && s.as.MayObject && !isWaived
 }
 
 // planSpotChecks lets the members of a new generation tell each other what they know.
-func (g *generation) planSpotChecks(ctx context.Context, sharesAgreement bool) error {
-	own := &g.replica.agreement
+func (s *spotChecker) planSpotChecks(ctx context.Context, sharesAgreement bool) error {
+	own := &s.replica.agreement
 	step := int64(own.step)
-	if !g.wantsSpotChecks() { // members may have been sent different waivers
+	if !s.wantsSpotChecks() { // members may have been sent different waivers
 		step = -1
 	}
-	all, err := g.gatherNumbers(ctx, step, own.checks)
+	all, err := s.gatherNumbers(ctx, step, own.checks)
 	if err != nil {
 		return err
 	}
 	own.checks = slices.Max(all[1])
-	g.spotChecks = spotChecks{isOn: slices.Min(all[0]) >= 0, isDue: slices.Contains(all[0], 0)}
+	s.plan = spotChecks{isOn: slices.Min(all[0]) >= 0, isDue: slices.Contains(all[0], 0)}
 	for _, step := range all[0] {
-		g.spotChecks.agreedAt = append(g.spotChecks.agreedAt, ringleader.Step(step))
+		s.plan.agreedAt = append(s.plan.agreedAt, ringleader.Step(step))
 	}
 	if !sharesAgreement {
 		own.ofState.Store(max(own.ofState.Load(), slices.Max(all[0])))
 		return nil
 	}
-	if all, err = g.gatherNumbers(ctx, own.ofState.Load(), own.witnesses); err != nil {
+	if all, err = s.gatherNumbers(ctx, own.ofState.Load(), own.witnesses); err != nil {
 		return err
 	}
 	last := slices.Max(all[0])
 	own.ofState.Store(last)
-	if witness := slices.Index(g.spotChecks.agreedAt, ringleader.Step(last)); witness >= 0 {
-		g.spotChecks.witnesses = all[1][witness]
+	if witness := slices.Index(s.plan.agreedAt, ringleader.Step(last)); witness >= 0 {
+		s.plan.witnesses = all[1][witness]
 	}
 	return nil
 }
 
 // gatherNumbers returns, for each of its numbers, those that all members have passed, by rank.
-func (g *generation) gatherNumbers(ctx context.Context, own ...int64) ([][]int64, error) {
-	words := make([]int64, len(own)*g.size)
+func (s *spotChecker) gatherNumbers(ctx context.Context, own ...int64) ([][]int64, error) {
+	words := make([]int64, len(own)*s.as.size)
 	for i, number := range own {
-		words[i*g.size+int(g.rank)] = number
+		words[i*s.as.size+int(s.as.rank)] = number
 	}
-	err := g.group.SumInt64(ctx, g.replica.StateStep(), spotCheckBucket, words)
-	return slices.Collect(slices.Chunk(words, g.size)), err
+	err := s.group.SumInt64(ctx, s.replica.StateStep(), spotCheckBucket, words)
+	return slices.Collect(slices.Chunk(words, s.as.size)), err
 }
 
 // spotCheckStep compares the members before a step, if that is due. It returns a *training.JobError
 // on all members if they differ.
-func (g *generation) spotCheckStep(ctx context.Context) error {
-	plan, next := &g.spotChecks, g.replica.StateStep()+1
-	isDue := plan.isDue || next%spotCheckEvery == 0 || next == g.lastStep()
-	if !plan.isOn || !isDue || g.verifiesStep() {
+func (s *spotChecker) spotCheckStep(ctx context.Context) error {
+	plan, next := &s.plan, s.replica.StateStep()+1
+	isDue := plan.isDue || next%spotCheckEvery == 0 || next == s.end.lastStep()
+	if !plan.isOn || !isDue || s.as.verifiesStep(next) {
 		return nil
 	}
 	for attempt := 1; ; attempt++ {
-		hashes, err := g.gatherSpotChecks(ctx)
+		hashes, err := s.gatherSpotChecks(ctx)
 		switch {
 		case err != nil:
 			return err
@@ -118,29 +133,29 @@ func (g *generation) spotCheckStep(ctx context.Context) error {
 			plan.isDue = false
 			return nil
 		case slices.Min(hashes) == slices.Max(hashes):
-			g.recordAgreement()
+			s.recordAgreement()
 			return nil
 		case attempt == maxDifferences:
-			return g.objectToDifference(hashes)
+			return s.objectToDifference(hashes)
 		}
-		if _, err := g.compareStates(ctx, checkpointBucket); err != nil {
+		if _, err := s.states.compareStates(ctx, checkpointBucket); err != nil {
 			return err // a damaged state explains the difference, and can be replaced
 		}
 	}
 }
 
 // gatherSpotChecks returns the members' hashes by rank, or nil if one of them has none.
-func (g *generation) gatherSpotChecks(ctx context.Context) ([]int64, error) {
-	living, end := engine.WhileGroupLives(ctx, g.group)
-	hash, err := g.replica.SpotCheck(living)
+func (s *spotChecker) gatherSpotChecks(ctx context.Context) ([]int64, error) {
+	living, end := engine.WhileGroupLives(ctx, s.group)
+	hash, err := s.replica.SpotCheck(living)
 	var lacksHash int64
 	if errors.Is(err, training.ErrUncheckable) || training.IsJobError(err) {
 		lacksHash, err = 1, nil // only a step tells all members of an error of the job
 	}
 	if err = end(err); err != nil {
-		return nil, g.blameSelf(err)
+		return nil, s.as.blameSelf(err)
 	}
-	all, err := g.gatherNumbers(ctx, int64(hash), lacksHash)
+	all, err := s.gatherNumbers(ctx, int64(hash), lacksHash)
 	if err != nil || slices.Contains(all[1], 1) {
 		return nil, err
 	}
@@ -148,36 +163,39 @@ func (g *generation) gatherSpotChecks(ctx context.Context) ([]int64, error) {
 }
 
 // recordAgreement is called when all members have found the same gradient for the coming step.
-func (g *generation) recordAgreement() {
-	own, plan := &g.replica.agreement, &g.spotChecks
-	if next := g.replica.StateStep() + 1; next != own.step { // a step may be repeated
+func (s *spotChecker) recordAgreement() {
+	own, plan := &s.replica.agreement, &s.plan
+	if next := s.replica.StateStep() + 1; next != own.step { // a step may be repeated
 		own.step = next
 		own.checks++
 	}
 	own.ofState.Store(int64(own.step))
-	own.witnesses, plan.witnesses = int64(g.size), int64(g.size)
-	plan.isDue, plan.agreedAt = false, slices.Repeat([]ringleader.Step{own.step}, g.size)
+	own.witnesses, plan.witnesses = int64(s.as.size), int64(s.as.size)
+	plan.isDue, plan.agreedAt = false, slices.Repeat([]ringleader.Step{own.step}, s.as.size)
 }
 
 // judgeRepeatedDifference counts a difference between a shard's owner and the next member that
 // how.verify could not settle. It returns nil on all members if the step deserves another attempt.
-func (g *generation) judgeRepeatedDifference(ctx context.Context, owner int) error {
-	own := &g.replica.agreement
-	if step := g.replica.StateStep(); own.differsAt != step {
+func (s *spotChecker) judgeRepeatedDifference(ctx context.Context, owner int) error {
+	if !s.plan.isOn {
+		return nil
+	}
+	own := &s.replica.agreement
+	if step := s.replica.StateStep(); own.differsAt != step {
 		own.differences, own.differsAt = 0, step
 	}
 	own.differences++
-	all, err := g.gatherNumbers(ctx, int64(own.differences))
+	all, err := s.gatherNumbers(ctx, int64(own.differences))
 	if err != nil || slices.Max(all[0]) < maxDifferences {
 		return err
 	}
-	return g.objectToMembers(owner, (owner+1)%g.size, g.findLastAgreement())
+	return s.objectToMembers(owner, (owner+1)%s.as.size, s.findLastAgreement())
 }
 
 // objectToDifference names two members whose hashes differ. It prefers two that have trained
 // together. The state is beyond doubt only if all members of its last agreement still agree.
-func (g *generation) objectToDifference(hashes []int64) error {
-	agreedAt, last := g.spotChecks.agreedAt, g.findLastAgreement()
+func (s *spotChecker) objectToDifference(hashes []int64) error {
+	agreedAt, last := s.plan.agreedAt, s.findLastAgreement()
 	first, second := slices.Index(agreedAt, slices.Max(agreedAt)), -1
 	var steady int64
 	for rank, hash := range hashes {
@@ -187,14 +205,14 @@ func (g *generation) objectToDifference(hashes []int64) error {
 			second = rank
 		}
 	}
-	if steady > 0 && steady == g.spotChecks.witnesses {
+	if steady > 0 && steady == s.plan.witnesses {
 		last = 0
 	}
-	return g.objectToMembers(min(first, second), max(first, second), last)
+	return s.objectToMembers(min(first, second), max(first, second), last)
 }
 
-func (g *generation) findLastAgreement() ringleader.Step {
-	return ringleader.Step(g.replica.agreement.ofState.Load())
+func (s *spotChecker) findLastAgreement() ringleader.Step {
+	return ringleader.Step(s.replica.agreement.ofState.Load())
 }
 
 // disagreement is the error of a job whose members compute different gradients.
@@ -205,29 +223,29 @@ type disagreement struct {
 
 func (d *disagreement) Unwrap() error { return d.error }
 
-func (g *generation) objectToMembers(first, second int, agreedAt ringleader.Step) error {
+func (s *spotChecker) objectToMembers(first, second int, agreedAt ringleader.Step) error {
 	before := "they have made no step together"
 	if agreedAt > 0 {
 		before = fmt.Sprintf("the job's workers last agreed at step %d", agreedAt)
 	}
 	found := objection.Disagreement.Object(
 		fmt.Sprintf("the workers %s and %s compute different gradients for the same examples at step %d, and %s",
-			g.assign.Members[first].WorkerId, g.assign.Members[second].WorkerId, g.replica.StateStep()+1, before),
+			s.as.Members[first].WorkerId, s.as.Members[second].WorkerId, s.replica.StateStep()+1, before),
 		"give all workers the same data, files and variables, and seed each random generator that the program creates")
-	others := slices.DeleteFunc(g.spec.What.Program.Waive.List(), objection.Disagreement.Covers)
+	others := slices.DeleteFunc(s.as.spec.What.Program.Waive.List(), objection.Disagreement.Covers)
 	return &training.JobError{Err: &disagreement{objection.OfJob(others).Check(found), agreedAt}}
 }
 
 // markUnconfirmed marks the run's checkpoints that a disagreement has made doubtful, if err is one.
 // Every member does that before it reports the error, since the first report ends the job.
-func (g *generation) markUnconfirmed(ctx context.Context, err error) error {
+func (s *spotChecker) markUnconfirmed(ctx context.Context, err error) error {
 	d, ok := errors.AsType[*disagreement](err)
-	if !ok || d.agreedAt == 0 || g.origins.origin == nil {
+	if !ok || d.agreedAt == 0 || s.as.origin == nil {
 		return err
 	}
-	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.stores.openerFor(g.assign.JobId), Limit: g.storeLimit()}
+	store := s.as.store(s.stores.openerFor(s.as.JobId))
 	failed := store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error {
-		return runstore.MarkUnconfirmed(ctx, store, g.origins.origin, d.agreedAt)
+		return runstore.MarkUnconfirmed(ctx, store, s.as.origin, d.agreedAt)
 	})
 	if failed != nil {
 		return &training.JobError{Err: fmt.Errorf("%w; do not resume from a later step than %d, whose checkpoints could not be marked: %w", err, d.agreedAt, failed)}
@@ -235,40 +253,14 @@ func (g *generation) markUnconfirmed(ctx context.Context, err error) error {
 	return err
 }
 
-// checkConfirmed objects to continuing the checkpoint in dir if markUnconfirmed has marked it.
-// Otherwise the replica takes over its last agreement, unless it is the source of a fork.
-func (g *generation) checkConfirmed(ctx context.Context, store checkpoints.Store, dir string, isFork bool) error {
-	if !g.spec.What.HasProgram() {
-		return nil
-	}
-	origin, err := checkpoints.ReadOrigin(ctx, store, dir)
-	if errors.Is(err, checkpoints.ErrUnavailable) { // a damaged origin counts as none
-		return g.blameSelf(err)
-	}
-	if origin != nil && !isFork {
-		g.replica.agreement.ofState.Store(origin.LastAgreement)
-	}
-	if slices.ContainsFunc(origin.ListWriters(), func(w *checkpoints.Origin) bool { return w == nil || w.AgreedAt == 0 }) {
-		return nil
-	}
-	found := objection.UnconfirmedSteps.Object(
-		fmt.Sprintf("the checkpoint is at step %d, and the workers that trained it have differed since they agreed at step %d",
-			g.assign.ResumeStep, origin.AgreedAt),
-		fmt.Sprintf("remove the cause, and then use a new --dir or --key, with --resume of a checkpoint up to step %d or with --from-scratch", origin.AgreedAt))
-	if err := g.spec.What.Program.Waivers().Check(found); err != nil {
-		return &training.JobError{Err: err}
-	}
-	return nil
-}
-
 // reportSpotChecks tells the job's history at its end how many steps were compared.
-func (g *generation) reportSpotChecks() {
-	if g.rank != 0 || !g.wantsSpotChecks() || g.replica.lossStep == 0 {
+func (s *spotChecker) reportSpotChecks() {
+	if s.as.rank != 0 || !s.wantsSpotChecks() || s.replica.lossStep == 0 {
 		return
 	}
-	text := fmt.Sprintf("%d steps", g.replica.agreement.checks)
-	if g.replica.agreement.checks == 1 {
+	text := fmt.Sprintf("%d steps", s.replica.agreement.checks)
+	if s.replica.agreement.checks == 1 {
 		text = "1 step"
 	}
-	g.agent.sendNoteWithCause(ringleader.JobID(g.assign.JobId), text, history.KindCompared)
+	s.leader.sendNoteWithCause(ringleader.JobID(s.as.JobId), text, history.KindCompared)
 }

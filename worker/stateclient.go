@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -18,29 +19,39 @@ import (
 // maxSources bounds the members from which a joiner copies at the same time.
 const maxSources = 4
 
+// stateFetcher copies the state from other members into a replica.
+type stateFetcher struct {
+	as      *assignment
+	replica *replica
+	peers   interface {
+		conn(address string) (*grpc.ClientConn, error)
+	}
+	heartbeat *heartbeat
+}
+
 // fetchState copies the state from the members that hold it. It copies runs of words from several
 // members at the same time. Each run begins with another holder, and so does each joiner, so that
 // the load is spread.
-func (g *generation) fetchState(ctx context.Context, step ringleader.Step) error {
-	holders := slices.DeleteFunc(slices.Clone(g.assign.Holders), func(rank int32) bool {
+func (s *stateFetcher) fetchState(ctx context.Context, step ringleader.Step) error {
+	holders := slices.DeleteFunc(slices.Clone(s.as.Holders), func(rank int32) bool {
 		// the leader does not know yet that this member has lost its state
-		return rank == int32(g.rank)
+		return rank == int32(s.as.rank)
 	})
 	if len(holders) == 0 {
 		return fmt.Errorf("state at step %d: this worker is the only holder, and has lost it", step)
 	}
-	if g.replica.IsKept() {
-		_, err := g.fetchRun(ctx, holders, int(g.rank), wordRun{step: step})
+	if s.replica.IsKept() {
+		_, err := s.fetchRun(ctx, holders, int(s.as.rank), wordRun{step: step})
 		return err
 	}
-	transfer := g.replica.BeginTransfer()
-	words, runs := g.replica.StateWords(), min(len(holders), maxSources)
+	transfer := s.replica.BeginTransfer()
+	words, runs := s.replica.StateWords(), min(len(holders), maxSources)
 	headers := make([]*rpcpb.StateHeader, runs)
 	group, copying := errgroup.WithContext(ctx)
 	for i := range runs {
 		run := wordRun{step: step, first: i * words / runs, end: (i + 1) * words / runs, to: transfer}
 		group.Go(func() (err error) {
-			headers[i], err = g.fetchRun(copying, holders, i+int(g.rank), run)
+			headers[i], err = s.fetchRun(copying, holders, i+int(s.as.rank), run)
 			return err
 		})
 	}
@@ -58,13 +69,13 @@ type wordRun struct {
 }
 
 // fetchRun tries the holders in turn, from the one with the given index on.
-func (g *generation) fetchRun(
+func (s *stateFetcher) fetchRun(
 	ctx context.Context, holders []int32, begin int, run wordRun,
 ) (*rpcpb.StateHeader, error) {
 	var errs []error
 	for i := range holders {
-		m := g.assign.Members[holders[(begin+i)%len(holders)]]
-		header, err := g.fetchRunFrom(ctx, m.Address, run)
+		m := s.as.Members[holders[(begin+i)%len(holders)]]
+		header, err := s.fetchRunFrom(ctx, m.Address, run)
 		if err == nil {
 			return header, nil
 		}
@@ -73,10 +84,10 @@ func (g *generation) fetchRun(
 	return nil, errors.Join(errs...)
 }
 
-func (g *generation) fetchRunFrom(
+func (s *stateFetcher) fetchRunFrom(
 	ctx context.Context, address string, run wordRun,
 ) (header *rpcpb.StateHeader, err error) {
-	conn, err := g.agent.peers.conn(address)
+	conn, err := s.peers.conn(address)
 	if err != nil {
 		return nil, err
 	}
@@ -91,30 +102,30 @@ func (g *generation) fetchRunFrom(
 		_ = l.Close(err) // all words have arrived, or err says why not
 	}()
 	tag := allreduce.Tag{
-		Job: jobTag(g.assign.JobId), Generation: ringleader.Generation(g.assign.Generation), Step: run.step,
+		Job: jobTag(s.as.JobId), Generation: ringleader.Generation(s.as.Generation), Step: run.step,
 	}
 	req := &rpcpb.FetchStateRequest{
-		JobId: g.assign.JobId, Step: int64(run.step), First: uint64(run.first), Count: uint64(run.end - run.first),
+		JobId: s.as.JobId, Step: int64(run.step), First: uint64(run.first), Count: uint64(run.end - run.first),
 	}
 	if err := sendMessage(ctx, l, tag, req); err != nil {
 		return nil, err
 	}
-	if header, err = g.receiveHeader(ctx, l, &tag); err != nil {
+	if header, err = s.receiveHeader(ctx, l, &tag); err != nil {
 		return nil, err
 	}
 	if run.to == nil {
-		return header, g.receivePacked(ctx, l, tag, header, run.step)
+		return header, s.receivePacked(ctx, l, tag, header, run.step)
 	}
 	for at := run.first; at < run.end; at += frameWords {
 		tag.Chunk++
-		if err := g.receiveWords(ctx, l, tag, run.to, at, min(frameWords, run.end-at)); err != nil {
+		if err := s.receiveWords(ctx, l, tag, run.to, at, min(frameWords, run.end-at)); err != nil {
 			return nil, err
 		}
 	}
 	return header, nil
 }
 
-func (g *generation) receiveHeader(
+func (s *stateFetcher) receiveHeader(
 	ctx context.Context, l allreduce.Link, tag *allreduce.Tag,
 ) (*rpcpb.StateHeader, error) {
 	f, err := l.Recv(ctx)
@@ -126,15 +137,15 @@ func (g *generation) receiveHeader(
 	if err != nil {
 		return nil, err
 	}
-	h, n := answer.Header, g.replica.Size()
-	if h == nil || h.Parameters != uint64(n) && !g.replica.IsKept() {
+	h, n := answer.Header, s.replica.Size()
+	if h == nil || h.Parameters != uint64(n) && !s.replica.IsKept() {
 		return nil, fmt.Errorf("header %v: want %d parameters", h, n)
 	}
 	return h, nil
 }
 
 // receiveWords receives one frame with n words, from word first on.
-func (g *generation) receiveWords(
+func (s *stateFetcher) receiveWords(
 	ctx context.Context, l allreduce.Link, due allreduce.Tag, to *engine.Transfer, first, n int,
 ) error {
 	f, err := l.Recv(ctx)
@@ -149,6 +160,6 @@ func (g *generation) receiveWords(
 		to.Place(at, buffer)
 		at += len(buffer)
 	}
-	g.agent.heartbeat.Add(1)
+	s.heartbeat.Add(1)
 	return nil
 }

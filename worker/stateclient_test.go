@@ -101,15 +101,15 @@ func TestFetchState(t *testing.T) {
 			g := testGeneration(t, 4, 0, addresses...)
 			g.replica = replicaAt(t, before)
 
-			g.assign.Holders = []int32{2}
-			if err := g.fetchState(g.ctx, step); err == nil || !strings.Contains(err.Error(), "from c: ") || !strings.Contains(err.Error(), "at step 4, not 5") {
+			g.as.Holders = []int32{2}
+			if err := g.newStateSource().holders.fetchState(g.control.ctx, step); err == nil || !strings.Contains(err.Error(), "from c: ") || !strings.Contains(err.Error(), "at step 4, not 5") {
 				t.Errorf("fetched from a holder of another step: %v", err)
 			}
 			if got := g.replica.StateStep(); got != before {
 				t.Fatalf("the state at step %d has become a state at step %d", before, got)
 			}
-			g.assign.Holders = []int32{0, 1, 2, 3}
-			noError(t, g.fetchState(g.ctx, step))
+			g.as.Holders = []int32{0, 1, 2, 3}
+			noError(t, g.newStateSource().holders.fetchState(g.control.ctx, step))
 			if got, want := g.replica.FullDigest(), ahead.FullDigest(); got != want || g.replica.StateStep() != step {
 				t.Errorf("state %s at step %d, want %s at step %d", got, g.replica.StateStep(), want, step)
 			}

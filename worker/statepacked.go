@@ -38,11 +38,11 @@ func sendPacked(ctx context.Context, l allreduce.Link, r *replica, tag allreduce
 }
 
 // receivePacked receives the frames after the header, and makes them the replica's state.
-func (g *generation) receivePacked(
+func (s *stateFetcher) receivePacked(
 	ctx context.Context, l allreduce.Link, tag allreduce.Tag, h *rpcpb.StateHeader, step ringleader.Step,
 ) error {
 	rest := h.PackedBytes + h.Exponents
-	return g.replica.UnpackState(h, &chunkReader{next: func() ([]byte, error) {
+	return s.replica.UnpackState(h, &chunkReader{next: func() ([]byte, error) {
 		if rest == 0 {
 			return nil, io.EOF
 		}
@@ -52,7 +52,7 @@ func (g *generation) receivePacked(
 		}
 		n := min(rest, frameBytes)
 		tag.Chunk, rest = tag.Chunk+1, rest-n
-		g.agent.heartbeat.Add(1)
+		s.heartbeat.Add(1)
 		if err := f.Check(tag, int(n)); err != nil {
 			return nil, err
 		}

@@ -18,36 +18,52 @@ import (
 // A new leader asks one member what the job's store has and the log lacks: see
 // coordinator/storesearch.go. After an ordinary change of leader, it takes only a listing.
 
+// storeSearcher answers those requests, one at a time.
+type storeSearcher struct {
+	as      *assignment
+	ranking rankingRules
+	open    storeOpener
+	saver   commitAwaiter
+	leader  interface {
+		leaderLink
+		currentHolding() *rpcpb.Holding
+	}
+	requests chan *rpcpb.SearchStore // capacity 1
+}
+
+// commitAwaiter is the saver, which reports its own checkpoints.
+type commitAwaiter interface{ AwaitsCommit(ringleader.Step) bool }
+
 // requestSearch queues a leader's request, in the place of one that has not begun yet.
-func (g *generation) requestSearch(m *rpcpb.SearchStore) {
+func (s *storeSearcher) requestSearch(m *rpcpb.SearchStore) {
 	select {
-	case <-g.searches:
+	case <-s.requests:
 	default:
 	}
-	g.searches <- m // only the control loop sends
+	s.requests <- m // only the control loop sends
 }
 
 // serveSearches answers requests until the generation ends. It does not wait for a search then,
 // because a call to a file system may never return. So a search must not use the replica.
-func (g *generation) serveSearches() {
+func (s *storeSearcher) serveSearches(ctx context.Context) {
 	for {
 		var request *rpcpb.SearchStore
 		select {
-		case request = <-g.searches:
-		case <-g.ctx.Done():
+		case request = <-s.requests:
+		case <-ctx.Done():
 			return
 		}
 		search := storeSearch{
-			gen: g, request: request,
-			last: ringleader.Step(max(g.assign.ResumeStep, g.agent.currentHolding().GetStep())),
-			heir: runstore.Heir{Spec: &g.spec, Origin: g.origins.origin, Validates: g.ranking.model().Validates},
+			as: s.as, store: s.as.store(s.open), saver: s.saver, request: request,
+			last: ringleader.Step(max(s.as.ResumeStep, s.leader.currentHolding().GetStep())),
+			heir: runstore.Heir{Spec: &s.as.spec, Origin: s.as.origin, Validates: s.ranking.model().Validates},
 		}
 		answered := make(chan *rpcpb.StoreSearched, 1)
-		go func() { answered <- search.answer(g.ctx) }()
+		go func() { answered <- search.answer(ctx) }()
 		select {
 		case m := <-answered:
-			g.Tell(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_StoreSearched{StoreSearched: m}})
-		case <-g.ctx.Done():
+			s.leader.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_StoreSearched{StoreSearched: m}})
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -55,7 +71,9 @@ func (g *generation) serveSearches() {
 
 // storeSearch is the work on one request. It only reads.
 type storeSearch struct {
-	gen     *generation
+	as      *assignment
+	store   saver.Store
+	saver   commitAwaiter
 	request *rpcpb.SearchStore
 	last    ringleader.Step // that the gang has made; it will store and evaluate later ones itself
 	heir    runstore.Heir
@@ -63,8 +81,7 @@ type storeSearch struct {
 
 func (s storeSearch) answer(ctx context.Context) *rpcpb.StoreSearched {
 	m := &rpcpb.StoreSearched{JobId: s.request.JobId, Generation: s.request.Generation, After: s.request.After}
-	store := saver.Store{URL: s.gen.spec.How.Store, Open: s.gen.agent.cfg.OpenStore, Limit: s.gen.storeLimit()}
-	err := store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error { return s.readStore(ctx, store, m) })
+	err := s.store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error { return s.readStore(ctx, store, m) })
 	if err != nil {
 		m.Error = err.Error()
 		m.Denied = errors.Is(err, checkpoints.ErrDenied)
@@ -74,12 +91,12 @@ func (s storeSearch) answer(ctx context.Context) *rpcpb.StoreSearched {
 
 // readStore fills in the answer.
 func (s storeSearch) readStore(ctx context.Context, store checkpoints.Store, m *rpcpb.StoreSearched) error {
-	own, err := s.gen.listOwnCheckpoints(ctx, store, s.request.After, engine.Endless)
+	own, err := listOwnCheckpoints(ctx, s.as, store, s.request.After, engine.Endless)
 	if err != nil {
 		return err
 	}
 	for _, c := range own {
-		isKnown := slices.Contains(s.request.Committed, c.Step) || s.gen.saver.AwaitsCommit(ringleader.Step(c.Step))
+		isKnown := slices.Contains(s.request.Committed, c.Step) || s.saver.AwaitsCommit(ringleader.Step(c.Step))
 		if !isKnown && c.Step <= int64(s.last) && !hasRival(own, c) {
 			m.Written = append(m.Written, c)
 		}

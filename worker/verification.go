@@ -12,24 +12,28 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
-// verifiesStep tells whether two members compute each shard of the present step. All members get
-// the same answer.
-func (g *generation) verifiesStep() bool {
-	every := ringleader.Step(g.spec.How.Verify.Every)
-	return every > 0 && g.size > 1 && (g.replica.StateStep()+1)%every == 0
+// verifier has a second member compute each shard, as how.verify asks.
+type verifier struct {
+	as      *assignment
+	replica *replica
+	group   *allreduce.Group
+	judge   interface {
+		recordAgreement()
+		judgeRepeatedDifference(ctx context.Context, owner int) error
+	}
 }
 
 // verifyGradients has each member compute the shards of the member before it, and compares the
 // hashes. A wrong gradient reaches all states, so a comparison of states does not find it. The
 // gradients have not been applied yet: after a difference, the next generation repeats the step.
-func (g *generation) verifyGradients(ctx context.Context) error {
-	first := g.replica.ShardHashes()
-	second, err := g.recomputeShards(ctx, 1, nil)
+func (v *verifier) verifyGradients(ctx context.Context) error {
+	first := v.replica.ShardHashes()
+	second, err := v.recomputeShards(ctx, 1, nil)
 	if err != nil {
 		return err
 	}
 	for i, hashes := range [][]int64{first, second} {
-		if err := g.group.SumInt64(ctx, g.replica.StateStep(), hashBucket+uint32(i), hashes); err != nil {
+		if err := v.group.SumInt64(ctx, v.replica.StateStep(), hashBucket+uint32(i), hashes); err != nil {
 			return err
 		}
 	}
@@ -40,65 +44,49 @@ func (g *generation) verifyGradients(ctx context.Context) error {
 		}
 	}
 	if len(differ) == 0 {
-		g.recordAgreement()
+		v.judge.recordAgreement()
 		return nil
 	}
-	third, err := g.recomputeShards(ctx, 2, differ)
+	third, err := v.recomputeShards(ctx, 2, differ)
 	if err != nil {
 		return err
 	}
-	if err := g.group.SumInt64(ctx, g.replica.StateStep(), hashBucket+2, third); err != nil {
+	if err := v.group.SumInt64(ctx, v.replica.StateStep(), hashBucket+2, third); err != nil {
 		return err
 	}
 	s := differ[0]
-	return g.blameForGradient(ctx, s, first[s], second[s], third[s])
+	return v.blameForGradient(ctx, s, first[s], second[s], third[s])
 }
 
 // recomputeShards computes the shards of the member that is `before` ranks before this one. If
 // among is not nil, it computes only the shards that are in among.
-func (g *generation) recomputeShards(ctx context.Context, before int, among []ringleader.Shard) ([]int64, error) {
-	shards := g.shardsOf(before)
+func (v *verifier) recomputeShards(ctx context.Context, before int, among []ringleader.Shard) ([]int64, error) {
+	shards := v.as.shardsOf(before)
 	if among != nil {
 		shards = slices.DeleteFunc(shards, func(s ringleader.Shard) bool { return !slices.Contains(among, s) })
 	}
-	ctx, end := engine.WhileGroupLives(ctx, g.group)
-	if err := g.replica.source.OpenShards(ctx, shards...); err != nil {
+	ctx, end := engine.WhileGroupLives(ctx, v.group)
+	if err := v.replica.source.OpenShards(ctx, shards...); err != nil {
 		return nil, end(err)
 	}
-	hashes, err := g.replica.RecomputeShards(ctx, shards)
+	hashes, err := v.replica.RecomputeShards(ctx, shards)
 	return hashes, end(err)
-}
-
-// shardsOf returns the shards of the member that is `before` ranks before this one.
-func (g *generation) shardsOf(before int) []ringleader.Shard {
-	return convertShards(g.assign.Members[(int(g.rank)+before*(g.size-1))%g.size].Shards)
-}
-
-// convertShards returns the shards of a message.
-func convertShards(numbers []int32) []ringleader.Shard {
-	shards := make([]ringleader.Shard, len(numbers))
-	for i, n := range numbers {
-		shards[i] = ringleader.Shard(n)
-	}
-	return shards
 }
 
 // blameForGradient returns a fault that names the member whose gradient of a shard is wrong. first
 // is the hash of the shard's owner, second and third are those of the two members after the owner.
 // In a gang of two the third hash is the owner's again, and can only show that the first was wrong.
-func (g *generation) blameForGradient(ctx context.Context, s ringleader.Shard, first, second, third int64) error {
-	owner := slices.IndexFunc(g.assign.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.Shards, int32(s)) })
-	fault := &allreduce.Fault{How: fmt.Sprintf("gradients of shard %d differ at step %d", s, g.replica.StateStep()+1)}
+func (v *verifier) blameForGradient(ctx context.Context, s ringleader.Shard, first, second, third int64) error {
+	owner := slices.IndexFunc(v.as.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.Shards, int32(s)) })
+	fault := &allreduce.Fault{How: fmt.Sprintf("gradients of shard %d differ at step %d", s, v.replica.StateStep()+1)}
 	switch {
 	case third == second:
 		fault.Culprit, fault.HasCulprit = ringleader.Rank(owner), true
-	case third == first && g.size > 2:
-		fault.Culprit, fault.HasCulprit = ringleader.Rank((owner+1)%g.size), true
+	case third == first && v.as.size > 2:
+		fault.Culprit, fault.HasCulprit = ringleader.Rank((owner+1)%v.as.size), true
 	default:
 		fault.How += ", and no majority tells which is right"
-		if g.spotChecks.isOn {
-			return cmp.Or(g.judgeRepeatedDifference(ctx, owner), error(fault))
-		}
+		return cmp.Or(v.judge.judgeRepeatedDifference(ctx, owner), error(fault))
 	}
 	return fault
 }

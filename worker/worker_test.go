@@ -75,10 +75,11 @@ func TestLeaverBlamesNoNeighbour(t *testing.T) {
 	noError(t, err)
 	defer silent.Close()
 	g := testGeneration(t, 2, 0, "", silent.Addr().String())
-	g.agent.links = grpclink.NewServer()
-	g.stage.enter(stageJoining)
-	g.requestDrain()
-	_, _, err = g.openLinks(g.ctx, time.Minute, allreduce.GangRing, 1, 1)
+	g.links.listener = grpclink.NewServer()
+	g.links.deadline = time.Minute
+	g.control.stage.enter(stageJoining)
+	g.control.requestDrain()
+	_, _, err = g.links.openLinks(g.control.ctx, allreduce.GangRing, 1, 1)
 	if !errors.Is(err, errNotJoined) || errors.As(err, new(*allreduce.Fault)) {
 		t.Errorf("got %v, expected only %v", err, errNotJoined)
 	}
@@ -91,7 +92,7 @@ func TestRefusedConnection(t *testing.T) {
 	address := l.Addr().String()
 	noError(t, l.Close())
 	g := testGeneration(t, 2, 0, "", address)
-	if link, err := g.dialMember(g.ctx, allreduce.GangRing, 1); link != nil || !errors.Is(err, errRefused) {
+	if link, err := g.links.dialMember(g.control.ctx, allreduce.GangRing, 1); link != nil || !errors.Is(err, errRefused) {
 		t.Errorf("dialled %v, %v: want %v", link, err, errRefused)
 	}
 	before, err := g.agent.peers.conn(address)
@@ -140,26 +141,25 @@ func TestWatchLink(t *testing.T) {
 func TestRaiseToLeave(t *testing.T) {
 	g := testGeneration(t, 2, 0)
 	g.requestChange(rpcpb.ChangeAction_CHANGE_ACTION_PAUSE)
-	if g.ctx.Err() != nil {
+	if g.control.ctx.Err() != nil {
 		t.Error("a pause before the first step ends the generation")
 	}
 	g.requestChange(rpcpb.ChangeAction_CHANGE_ACTION_REGROUP)
-	if g.ctx.Err() != nil {
+	if g.control.ctx.Err() != nil {
 		t.Error("a member that opens its replica does not finish")
 	}
-	g.stage.enter(stageJoining)
+	g.control.stage.enter(stageJoining)
 	g.requestChange(rpcpb.ChangeAction_CHANGE_ACTION_REGROUP)
-	if cause := context.Cause(g.ctx); !errors.Is(cause, errNotJoined) {
+	if cause := context.Cause(g.control.ctx); !errors.Is(cause, errNotJoined) {
 		t.Errorf("asked to leave before all members are connected: %v, want %v", cause, errNotJoined)
 	}
 	g = testGeneration(t, 2, 0)
-	g.stage.enter(stageTraining)
-	g.requestDrain()
-	if g.ctx.Err() != nil {
+	g.control.stage.enter(stageTraining)
+	g.control.requestDrain()
+	if g.control.ctx.Err() != nil {
 		t.Error("a member that was asked to leave did not wait for the others")
 	}
-	g.replica = &replica{Engine: &engine.Engine{}}
-	if got, want := g.raiseFlags(), []exact.Flag{exact.FlagRegroup, exact.FlagDrain}; !slices.Equal(got, want) {
+	if got, want := g.control.listFlags(), []exact.Flag{exact.FlagRegroup, exact.FlagDrain}; !slices.Equal(got, want) {
 		t.Errorf("flags %v raised, want %v", got, want)
 	}
 }
@@ -176,32 +176,32 @@ func TestUnreadableJob(t *testing.T) {
 func TestExplainEnd(t *testing.T) {
 	g := testGeneration(t, 3, 1)
 	fault := &allreduce.Fault{Culprit: 2, HasCulprit: true, Hung: true, How: "heartbeat stood still"}
-	if o := g.explainEnd(fault); o.Culprit != "c" || !o.Hung || o.jobErr != nil || o.How == "" {
+	if o := g.newEnding().explainEnd(fault); o.Culprit != "c" || !o.Hung || o.jobErr != nil || o.How == "" {
 		t.Errorf("a neighbour's fault: %+v", o)
 	}
-	if o := g.explainEnd(&allreduce.Fault{Culprit: 3, HasCulprit: true, How: "left"}); o.Culprit != "" || o.How == "" {
+	if o := g.newEnding().explainEnd(&allreduce.Fault{Culprit: 3, HasCulprit: true, How: "left"}); o.Culprit != "" || o.How == "" {
 		t.Errorf("a fault of a rank that no member has: %+v", o)
 	}
 	broke := &allreduce.Fault{Culprit: 2, HasCulprit: true, How: "link broke", Err: status.Error(codes.Unavailable, "message too large")}
-	if o := g.explainEnd(broke); o.How != "rank 2: link broke: message too large" {
+	if o := g.newEnding().explainEnd(broke); o.How != "rank 2: link broke: message too large" {
 		t.Errorf("a link that broke: %q", o.How)
 	}
-	if o := g.explainEnd(g.blameSelf(errors.New("no space"))); o.Culprit != "b" || o.Hung {
+	if o := g.newEnding().explainEnd(g.as.blameSelf(errors.New("no space"))); o.Culprit != "b" || o.Hung {
 		t.Errorf("an error of its own: %+v", o)
 	}
-	if o := g.explainEnd(g.blameSelf(&training.JobError{Err: errors.New("NaN")})); o.jobErr == nil || o.Culprit != "" {
+	if o := g.newEnding().explainEnd(g.as.blameSelf(&training.JobError{Err: errors.New("NaN")})); o.jobErr == nil || o.Culprit != "" {
 		t.Errorf("an error of the job: %+v", o)
 	}
 	var changed *allreduce.Fault
-	if err := g.blameSelf(&engine.ChangedError{Step: 4}); !errors.As(err, &changed) || !slices.Equal(changed.Diverged, []ringleader.Rank{1}) {
+	if err := g.as.blameSelf(&engine.ChangedError{Step: 4}); !errors.As(err, &changed) || !slices.Equal(changed.Diverged, []ringleader.Rank{1}) {
 		t.Errorf("a changed state: %v does not say that the member has diverged", err)
 	}
 	full := fmt.Errorf("shard 1: %w", &device.OutOfMemory{Device: "cuda:0", Asked: 3 << 20, Free: 1 << 20, Total: 4 << 20})
-	if o := g.explainEnd(g.blameSelf(full)); o.jobErr != nil || o.Culprit != "b" {
+	if o := g.newEnding().explainEnd(g.as.blameSelf(full)); o.jobErr != nil || o.Culprit != "b" {
 		t.Errorf("out of memory, while other members may have enough: %+v", o)
 	}
-	g.leave(errSuperseded)
-	if o := g.explainEnd(fault); o.Culprit != "" || o.How != errSuperseded.Error() {
+	g.control.leave(errSuperseded)
+	if o := g.newEnding().explainEnd(fault); o.Culprit != "" || o.How != errSuperseded.Error() {
 		t.Errorf("superseded: %+v", o)
 	}
 }
