@@ -23,7 +23,7 @@ func TestOldRankersReadConvertedDataSets(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			release := map[string]string{"version 2": "8826288f", "version 4": "d5c13a5f"}[c.name]
+			release := map[string]string{"version 2": "277d312f", "version 4": "d5c13a5f"}[c.name]
 			s := newSite(t, buildToday(t), unpack(t, release), pythontest.NumPy(t)).enterFolder(c.folder)
 			if c.name == "version 2" {
 				s.dropLateActions(c.data)

@@ -6,6 +6,19 @@
 // answers of its commands and HTTP API, which later answers may only extend. An archive with the
 // suffix -cuda has a cluster with an emulated GPU.
 //
+// Every archive has its release's cluster and small programs. A large part is only in the archives
+// whose release has stored it in a new way, and the other records do not mention it:
+//
+//	the daily loop                       8589448a, 393ee192, 43b9f943, d5c13a5f
+//	sparse tables                        a71bce78, 64daf739
+//	embeddings in parts                  393ee192
+//	origins, and given item vectors      43b9f943
+//	the learned score                    43b9f943 (version 1), a2736fc4 (version 2)
+//	removals                             a2736fc4
+//	daily logs and their ranker          277d312f, d5c13a5f
+//	data set 4, and learned item vectors d5c13a5f
+//	data set 5, and the served log       64daf739
+//
 // TestRecordedVersions opens each archive, continues its unfinished runs and jobs, and compares the
 // results with the record. It skips the parts that an archive lacks. It passes on any processor:
 // in a different numerics class, it compares digests only for programs whose arithmetic is the same

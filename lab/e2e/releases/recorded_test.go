@@ -93,6 +93,8 @@ func TestRecordedVersions(t *testing.T) {
 			}
 			if r.Digests["narrow"] != "" {
 				s.continueOrigins(r, sameBits)
+			}
+			if r.Recommended != nil {
 				s.useLearnedScore(r)
 			}
 			if r.Removals != nil {
