@@ -160,7 +160,7 @@ func (d *Dataset) fileOf(user int) int {
 
 // find returns the loaded file that has a user, and the user's index in it.
 func (d *Dataset) find(user int) (*sequences, int) {
-	if user >= d.meta.Users && d.ForRanker() != d { // a visitor, whose number came from a request
+	if user >= d.meta.Users && d.HasRankerTables() { // a visitor, whose number came from a request
 		return d.ForRanker().find(user)
 	}
 	i := d.fileOf(user)

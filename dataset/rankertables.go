@@ -98,11 +98,14 @@ func (m Meta) ForRanker() Meta {
 	return m
 }
 
+// HasRankerTables tells whether ForRanker returns other tables than those of d.
+func (d *Dataset) HasRankerTables() bool { return d.meta.rankerTables() != nil && !d.meta.isRankers }
+
 // ForRanker returns the users and items that a ranker knows, see RankerTables. That is d itself if
 // it has no such tables. The result reads nothing before LoadAll, Load or RankerVectors is called,
 // and is closed together with d.
 func (d *Dataset) ForRanker() *Dataset {
-	if d.meta.rankerTables() == nil || d.meta.isRankers {
+	if !d.HasRankerTables() {
 		return d
 	}
 	d.rankersOnce.Do(func() { d.rankers = d.openRankerTables() })

@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/recommender/experiment"
+	"github.com/ringleader-dev/ringleader/recommender/ranker/live"
 	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 )
 
@@ -162,7 +163,7 @@ func (s *armSet) makePolicies(data *dataset.Dataset) (_ []server.Policy, err err
 		if policies[i].Explore = a.Explore; a.Ranker == "" {
 			continue
 		}
-		policies[i].RankBy, err = server.ParseRankBy(a.RankBy, data.Meta().Ranking.Labels)
+		policies[i].RankBy, err = live.ParseRankBy(a.RankBy, data.Meta().Ranking.Labels)
 		if err != nil && s.file != "" {
 			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--arms %s: arms[%d].rank_by %s: %w", s.file, i, a.RankBy, err))
 		} else if err != nil {

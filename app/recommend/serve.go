@@ -30,7 +30,7 @@ type ServeOptions struct {
 	Checkpoint string // of the model that finds items, or its run; empty: requests name the items
 	Data       string
 	Ranker     string // checkpoint of a ranking model, or its run; empty: none
-	RankBy     string // see server.ParseRankBy; empty: the first label
+	RankBy     string // see live.ParseRankBy; empty: the first label
 	AsOf       string // end, cut, or a time
 	TowersOnly bool   // no terms for repeats, related items and trends
 	Index      bool   // search approximately

@@ -15,13 +15,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/recommender/serving/server"
 	"github.com/ringleader-dev/ringleader/worker/device/devices"
 )
 
@@ -110,21 +108,6 @@ func TestServeAnnouncesOnlyARealFit(t *testing.T) {
 	noError(t, os.WriteFile(terms, []byte(`{"terms": {"next": 1, "trend": 1}, "version": 2}`), 0o644))
 	if announces() {
 		t.Error("the server announced a fit, although the run has stored terms")
-	}
-}
-
-func TestRankerWeights(t *testing.T) {
-	labels := []string{"click", "like", "hide"}
-	for text, want := range map[string][]float64{"": {1, 0, 0}, "like": {0, 1, 0}, "click=1,like=2.5,hide=-10": {1, 2.5, -10}} {
-		if got, err := server.ParseRankBy(text, labels); err != nil || !slices.Equal(got.Weights, want) {
-			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
-		}
-	}
-	for text, want := range map[string]string{"buy": `label "buy": want one of click, like, hide`, "like=much": `weight "much" of like: want a number`, "like=inf": "want a number",
-		"like*": "want LABEL or LABEL*NUMBER", "price*like": `label "price"`} {
-		if _, err := server.ParseRankBy(text, labels); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %s", text, err, want)
-		}
 	}
 }
 

@@ -102,8 +102,8 @@ func (g *growth) dropErasedUsers(ctx context.Context, found func(id string)) err
 // eachRankersUserID calls use for the users in the old data set's tables for a ranker, if it has
 // any. Only those tables have the visitors who have impressions and no action.
 func (g *growth) eachRankersUserID(ctx context.Context, use func(id string) error) error {
-	if rankers := g.old.ForRanker(); rankers != g.old {
-		return rankers.EachUserID(ctx, use)
+	if g.old.HasRankerTables() {
+		return g.old.ForRanker().EachUserID(ctx, use)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/bitset"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
+	"github.com/ringleader-dev/ringleader/recommender/ranker/live"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 )
 
@@ -20,7 +21,7 @@ type catalogue struct {
 	data       *dataset.Dataset
 	users      *dataset.Dataset   // data, or its ForRanker if the server ranks
 	scoring    *scoring.Catalogue // nil if no model has terms
-	counts     *counts            // for the ranker; nil before the first one
+	counts     *live.Counts       // for the ranker; nil before the first one
 	readers    sync.WaitGroup     // handlers that read the data set
 	popularity popularity
 	interests  map[string][]int32 // the items of each interest, with retired ones
@@ -98,8 +99,8 @@ func sortByPopularity(d *dataset.Dataset, scores []float64) popularity {
 // server has no ranker.
 func (c *catalogue) listShown() []string {
 	items := takeUnblocked(c.popularity.order, nil, candidatesToRank)
-	if c.counts != nil {
-		items = c.counts.items.MostShown(candidatesToRank, c.asOfMS+1)
+	if c.counts != nil && c.counts.Items != nil {
+		items = c.counts.Items.MostShown(candidatesToRank, c.asOfMS+1)
 	}
 	ids := []string{}
 	for _, i := range items {

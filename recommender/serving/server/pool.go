@@ -8,10 +8,10 @@ import (
 	"sync"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/recommender/experiment"
 	"github.com/ringleader-dev/ringleader/recommender/model"
+	"github.com/ringleader-dev/ringleader/recommender/ranker/live"
 	"github.com/ringleader-dev/ringleader/recommender/scoring"
 )
 
@@ -62,11 +62,8 @@ type worker struct {
 	search *scoring.Searcher
 	batch  dataset.Batch
 	// for the rankers
-	scorers   []*model.Scorer       // by arm
-	embedders []model.Towers        // by arm, of sorter.embedder
-	packers   []*impressions.Packer // by arm
-	requests  impressions.Batch
-	page      impressions.Page // only for its memory
+	rankerLanes []*live.Lane   // by arm
+	embedders   []model.Towers // by arm, of sorter.embedder
 }
 
 // startPool loads the models onto the device, and prepares a worker for each lane.
@@ -117,8 +114,7 @@ func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool
 
 // addWorker adds the worker of a lane, also after an error, so that close releases its memory.
 func (p *pool) addWorker(s *server, lane int) (err error) {
-	w := &worker{pool: p, scorers: make([]*model.Scorer, len(p.rankers)), embedders: make([]model.Towers, len(p.rankers))}
-	w.packers = make([]*impressions.Packer, len(p.rankers))
+	w := &worker{pool: p, rankerLanes: make([]*live.Lane, len(p.rankers)), embedders: make([]model.Towers, len(p.rankers))}
 	p.workers = append(p.workers, w)
 	if r := p.retriever; r != nil {
 		w.towers = r.towers.Towers[lane]
@@ -128,14 +124,7 @@ func (p *pool) addWorker(s *server, lane int) (err error) {
 		if r == nil || err != nil {
 			continue
 		}
-		w.scorers[arm], err = r.Network.NewScorer(s.Device, r.Params, r.Ranker.Items)
-		if err == nil && s.Host != nil {
-			err = w.scorers[arm].PlaceInput(s.Host, r.Params, s.Placement)
-		}
-		if err == nil {
-			w.scorers[arm].Freeze()
-		}
-		w.packers[arm] = r.Packer.WithCache()
+		w.rankerLanes[arm], err = s.openRankerLane(r)
 		if r.embedder != nil {
 			w.embedders[arm] = r.embedder.Towers[lane]
 		}
@@ -161,9 +150,9 @@ func (m *Model) checkParameters(name string) error {
 func (p *pool) close() (err error) {
 	p.inUse.Wait()
 	for _, w := range p.workers {
-		for _, scorer := range w.scorers {
-			if scorer != nil {
-				err = errors.Join(err, scorer.Close())
+		for _, lane := range w.rankerLanes {
+			if lane != nil {
+				err = errors.Join(err, lane.Close())
 			}
 		}
 		if w.search != nil {

@@ -66,7 +66,7 @@ func evaluateRanker(t *testing.T, d *dataset.Dataset, m *Model, dev device.Devic
 				row := evaluatedRow{user: log.Data().User(int(request.User)).ID, surface: request.Surface(i), timeMS: request.TimeMS()}
 				row.item, _, _ = log.Data().Item(int(item))
 				for range shown.Meta.Labels {
-					row.labels, logits = append(row.labels, sigmoid(logits[0])), logits[1:]
+					row.labels, logits = append(row.labels, 1/(1+math.Exp(-float64(logits[0])))), logits[1:]
 				}
 				rows = append(rows, row)
 			}

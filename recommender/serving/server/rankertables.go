@@ -14,10 +14,10 @@ import (
 
 // useRankerTables adds the users and the items that only a ranker knows.
 func (c *catalogue) useRankerTables(ctx context.Context) error {
-	rankers := c.data.ForRanker()
-	if rankers == c.data {
+	if !c.data.HasRankerTables() {
 		return nil
 	}
+	rankers := c.data.ForRanker()
 	if err := rankers.LoadAll(ctx); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/served"
 	"github.com/ringleader-dev/ringleader/internal/bitset"
 	"github.com/ringleader-dev/ringleader/internal/spelling"
+	"github.com/ringleader-dev/ringleader/recommender/ranker/live"
 )
 
 // Request asks for recommendations for one user. It needs a known user, or actions.
@@ -186,8 +187,8 @@ type query struct {
 	past        dataset.Sequence // history by its clock, with the items that only it knows
 	unretrieved []Recommendation // allowed items that only the ranker knows
 	strangers   strangers
-	features    []*encodedFeature // by featureTable.all; nil for one that the request omits
-	defaults    []string          // see Response.DefaultFeatures
+	features    live.Sent
+	defaults    []string // see Response.DefaultFeatures
 }
 
 // checkRequest checks a request, chooses its arm, looks up its user and items, and reserves places.

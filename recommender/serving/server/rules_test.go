@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/pagelog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
+	"github.com/ringleader-dev/ringleader/recommender/ranker/live"
 )
 
 // loggedRow is a row of the table of pages.
@@ -297,7 +298,7 @@ func TestBadRules(t *testing.T) {
 func TestRankByMoney(t *testing.T) {
 	var readLog func() map[string][]loggedRow
 	s := serveArms(t, openFolder(t, importPages(t, 9)), func(o *Options) {
-		money, err := ParseRankBy("click=2,click*Margin=0.5,click*weight=-0.01", []string{"click"})
+		money, err := live.ParseRankBy("click=2,click*Margin=0.5,click*weight=-0.01", []string{"click"})
 		noError(t, err)
 		o.Policies, readLog = []Policy{{}, {RankBy: money}, {}}, openLog(t, o)
 	})

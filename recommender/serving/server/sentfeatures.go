@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/impressions"
 	"github.com/ringleader-dev/ringleader/dataset/served"
+	"github.com/ringleader-dev/ringleader/recommender/ranker/live"
 )
 
 const (
@@ -26,31 +26,25 @@ func (p *pool) readFeatures(q *query, r *Request) (err error) {
 	if q.sent, err = listFeatures(r); err != nil {
 		return err
 	}
-	var table featureTable
-	if q.ranker != nil {
-		table = *q.ranker.features
-	}
-	q.features = make([]*encodedFeature, len(table.all))
 	ofRules := listNumbers(p.models.policies)
 	if r.Limit != nil {
 		ofRules = append(ofRules, strings.ToLower(r.Limit.Category))
 	}
 	for i := range q.sent {
-		sent := &q.sent[i]
 		for _, r := range p.rankers { // see checkIgnored
-			if r != nil && sent.Texts != nil {
-				err = cmp.Or(err, r.features.checkNumbers(sent))
+			if r == nil {
+				continue
+			}
+			if err := r.Features.CheckNumbers(&q.sent[i]); err != nil {
+				return badRequest("%v", err)
 			}
 		}
-		if f, isRead := table.indices[sent.Name]; isRead {
-			q.features[f] = table.encodeFeature(f, &sent.Feature)
-		} else if sent.Name != table.position && !slices.Contains(ofRules, sent.Name) {
-			q.ignored = append(q.ignored, sent.Name)
-		}
-		if err != nil {
-			return err
-		}
 	}
+	table := &live.Features{}
+	if q.ranker != nil {
+		table = q.ranker.Features
+	}
+	q.features, q.ignored = table.Encode(q.sent, ofRules)
 	q.places = make(map[int32]int, len(r.Candidates))
 	// a repeated candidate has its first values
 	for place, id := range slices.Backward(r.Candidates) {
@@ -105,7 +99,7 @@ func (q *query) hasSent(name string) bool {
 // differ in whom they answer.
 func (p *pool) checkIgnored(q *query) error {
 	unread := slices.IndexFunc(q.ignored, func(name string) bool {
-		return !slices.ContainsFunc(p.rankers, func(r *sorter) bool { return r != nil && r.features.knows(name) })
+		return !slices.ContainsFunc(p.rankers, func(r *sorter) bool { return r != nil && r.Features.Knows(name) })
 	})
 	if unread < 0 {
 		return nil
@@ -114,22 +108,12 @@ func (p *pool) checkIgnored(q *query) error {
 		if r == nil {
 			continue
 		}
-		t := r.features
-		lacking := t.listNames(func(f int) bool {
-			return !t.items.Supplies(f, len(t.encoding.Numbers)) && !q.hasSent(strings.ToLower(t.all[f].Name))
-		})
-		if len(lacking) > 0 {
+		if lacking := r.Features.ListLacking(q.hasSent); len(lacking) > 0 {
 			return badRequest("features has %.100q, which no ranker reads, and lacks %.500s: want the right name, or null for each of those",
 				q.ignored[unread], strings.Join(lacking, ", "))
 		}
 	}
 	return nil
-}
-
-// knows tells whether a name in small letters is a feature or the position.
-func (t *featureTable) knows(name string) bool {
-	_, isRead := t.indices[name]
-	return isRead || name == t.position
 }
 
 // itemValues returns a feature of an item of one query, as served.Feature.Value does.

@@ -1,8 +1,9 @@
-package server
+package live
 
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -14,8 +15,8 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/served"
 )
 
-// featureTable has what a server knows about its ranker's own features.
-type featureTable struct {
+// Features has what is known about a ranker's own features.
+type Features struct {
 	encoding *dataset.FeatureEncoding
 	all      []dataset.Feature // see FeatureEncoding.ListFeatures, whose indices this file uses
 	indices  map[string]int    // by the name in small letters
@@ -31,8 +32,8 @@ type featureTable struct {
 
 const smallCodes = 256
 
-func readFeatureTable(ctx context.Context, log *impressions.Log, e *dataset.Encoding) (_ *featureTable, err error) {
-	t := &featureTable{encoding: cmp.Or(e.Features, &dataset.FeatureEncoding{}), indices: map[string]int{}}
+func readFeatures(ctx context.Context, log *impressions.Log, e *dataset.Encoding) (_ *Features, err error) {
+	t := &Features{encoding: cmp.Or(e.Features, &dataset.FeatureEncoding{}), indices: map[string]int{}}
 	t.all = t.encoding.ListFeatures()
 	for f, feature := range t.all {
 		t.indices[strings.ToLower(feature.Name)] = f
@@ -73,7 +74,7 @@ func parseDecimal(text string) (number float64, ok bool) {
 // findRow returns the row of a category's value. A number also finds a value that the log has
 // written with other zeros, such as 0.50, because a client cannot choose how its numbers are
 // written.
-func (t *featureTable) findRow(category int, number float64, text string) int32 {
+func (t *Features) findRow(category int, number float64, text string) int32 {
 	feature := &t.encoding.Categories[category]
 	if text != "" || math.IsNaN(number) {
 		return feature.FindRow(text)
@@ -93,19 +94,36 @@ type encodedFeature struct {
 	isList  bool
 }
 
-// checkNumbers refuses a text in a feature that this ranker reads as a number.
-func (t *featureTable) checkNumbers(sent *served.NamedFeature) error {
+// CheckNumbers refuses a text in a feature that this ranker reads as a number.
+func (t *Features) CheckNumbers(sent *served.NamedFeature) error {
 	f, isRead := t.indices[sent.Name]
 	for i := 0; isRead && f < len(t.encoding.Numbers) && i < len(sent.Texts); i++ {
 		if sent.Texts[i] != "" && math.IsNaN(sent.Numbers[i]) {
-			return badRequest("features.%s has the value %.100q: want a number below 3e38, or null for a missing one", t.all[f].Name, sent.Texts[i])
+			return fmt.Errorf("features.%s has the value %.100q: want a number below 3e38, or null for a missing one", t.all[f].Name, sent.Texts[i])
 		}
 	}
 	return nil
 }
 
+// Sent has the features of a request as one ranker reads them. It is nil if there are none.
+type Sent []*encodedFeature // by Features.all; nil for one that the request omits
+
+// Encode also returns the names that the ranker does not read, except for the position and those
+// that the caller uses itself.
+func (t *Features) Encode(named []served.NamedFeature, used []string) (sent Sent, unread []string) {
+	sent = make(Sent, len(t.all))
+	for i := range named {
+		if f, isRead := t.indices[named[i].Name]; isRead {
+			sent[f] = t.encodeFeature(f, &named[i].Feature)
+		} else if named[i].Name != t.position && !slices.Contains(used, named[i].Name) {
+			unread = append(unread, named[i].Name)
+		}
+	}
+	return sent, unread
+}
+
 // encodeFeature reads the values of feature f.
-func (t *featureTable) encodeFeature(f int, sent *served.Feature) *encodedFeature {
+func (t *Features) encodeFeature(f int, sent *served.Feature) *encodedFeature {
 	e := &encodedFeature{isList: sent.IsList}
 	if f < len(t.encoding.Numbers) {
 		e.numbers = sent.Numbers
@@ -134,10 +152,10 @@ func (t *featureTable) encodeFeature(f int, sent *served.Feature) *encodedFeatur
 	return e
 }
 
-// appendFeatures gives a page without features those of a query's items. Each value comes from the
-// query, or else from the catalogue, or else is the usual one. isDefault marks the last kind.
-func (t *featureTable) appendFeatures(r *impressions.Page, q *query) (isDefault []bool) {
-	e, items := t.encoding, q.found
+// appendFeatures gives a page without features those of a request's items. Each value comes from
+// the request, or else from the catalogue, or else is the usual one. isDefault marks the last kind.
+func (t *Features) appendFeatures(r *impressions.Page, q *Request) (isDefault []bool) {
+	e := t.encoding
 	isDefault = make([]bool, len(t.all))
 	usualNumbers, usualRows := make([]float32, len(e.Numbers)), make([]int32, len(e.Categories))
 	for f := range e.Numbers {
@@ -149,7 +167,7 @@ func (t *featureTable) appendFeatures(r *impressions.Page, q *query) (isDefault 
 	var sent, listed []int
 	for f, feature := range t.all {
 		switch {
-		case q.features != nil && q.features[f] != nil:
+		case q.Features != nil && q.Features[f] != nil:
 			sent = append(sent, f)
 		case t.items.Supplies(f, len(e.Numbers)):
 			listed = append(listed, f)
@@ -162,31 +180,28 @@ func (t *featureTable) appendFeatures(r *impressions.Page, q *query) (isDefault 
 	}
 	r.Numbers = slices.Grow(r.Numbers, len(r.Item)*len(usualNumbers))
 	r.Categories = slices.Grow(r.Categories, len(r.Item)*len(usualRows))
-	places := make([]int, len(items))
-	for i := range items {
-		item := items[i].index
+	for i, item := range r.Item {
 		r.Numbers = append(r.Numbers, usualNumbers...)
 		r.Categories = append(r.Categories, usualRows...)
 		numbers, rows := r.Numbers[i*len(usualNumbers):], r.Categories[i*len(usualRows):]
-		if !isStranger(item) {
+		if item != impressions.Unknown {
 			t.items.FillIn(item, listed, numbers, rows)
 		}
 		for _, f := range listed {
 			// In training, a missing value of this feature meant that the page had none.
-			if isStranger(item) && t.all[f].InImpressions {
+			if item == impressions.Unknown && t.all[f].InImpressions {
 				isDefault[f] = true
 			} else if f < len(numbers) && t.all[f].InImpressions && math.IsNaN(float64(numbers[f])) {
 				numbers[f] = usualNumbers[f]
 				isDefault[f] = true
 			}
 		}
-		places[i] = q.places[item]
 	}
 	for _, f := range sent {
-		if values := q.features[f]; f < len(e.Numbers) {
-			writeColumn(r.Numbers, f, values.numbers, places, values.isList)
+		if values := q.Features[f]; f < len(e.Numbers) {
+			writeColumn(r.Numbers, f, values.numbers, q.Places, values.isList)
 		} else {
-			writeColumn(r.Categories, f-len(e.Numbers), values.rows, places, values.isList)
+			writeColumn(r.Categories, f-len(e.Numbers), values.rows, q.Places, values.isList)
 		}
 	}
 	return isDefault
@@ -204,11 +219,25 @@ func writeColumn[To float32 | int32, From float64 | int32](table []To, column in
 	}
 }
 
-func (t *featureTable) listNames(has func(f int) bool) (names []string) {
+func (t *Features) listNames(has func(f int) bool) (names []string) {
 	for f, feature := range t.all {
 		if has(f) {
 			names = append(names, feature.Name)
 		}
 	}
 	return names
+}
+
+// Knows tells whether a name in small letters is a feature or the position.
+func (t *Features) Knows(name string) bool {
+	_, isRead := t.indices[name]
+	return isRead || name == t.position
+}
+
+// ListLacking returns the features that neither the catalogue nor a request supplies. hasSent gets
+// names in small letters.
+func (t *Features) ListLacking(hasSent func(name string) bool) []string {
+	return t.listNames(func(f int) bool {
+		return !t.items.Supplies(f, len(t.encoding.Numbers)) && !hasSent(strings.ToLower(t.all[f].Name))
+	})
 }
