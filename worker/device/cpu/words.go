@@ -1,7 +1,6 @@
 package cpu
 
 import (
-	"github.com/ringleader-dev/ringleader/allreduce/exact"
 	"github.com/ringleader-dev/ringleader/internal/vectoradd"
 	"github.com/ringleader-dev/ringleader/worker/device"
 	"github.com/ringleader-dev/ringleader/worker/device/cpu/internal/fused"
@@ -12,28 +11,8 @@ var (
 	_ device.WordAdder = (*lane)(nil)
 )
 
-// ToWords implements device.Fused for exact64 and exact32.
-func (l *lane) ToWords(w device.Words, x device.F32, first bool, seen device.I8, bad device.I64) (done int) {
-	o := l.beginOp("ToWords")
-	o.Conversion(w, x)
-	device.CheckRoom(o.Check, "bad", bad, 3)
-	if w.Bytes != 8 {
-		device.CheckVec(o.Check, "seen", seen, exact.Blocks(x.N))
-	}
-	if !o.OK() {
-		return 0
-	}
-	var total int64
-	switch values := device.View(l.dev, x); w.Bytes {
-	case 8:
-		done, total = fused.ToFixed(viewWords[int64](l, w.Addr, w.N), values, w.Limit, first)
-	case 4:
-		done, total = fused.ToBlocks(viewWords[int32](l, w.Addr, w.N), values,
-			device.View(l.dev, w.Exponents), device.View(l.dev, seen), w.Fraction, first)
-	}
-	device.View(l.dev, bad)[2] += total
-	return done
-}
+// ToWords implements device.Fused. It leaves the work to the other operators.
+func (*lane) ToWords(device.Words, device.F32, bool, device.I8, device.I64) (done int) { return 0 }
 
 // FromWords implements device.Fused for exact64 and exact32.
 func (l *lane) FromWords(x device.F32, w device.Words, divisor float64) (total int64, squares float64, ok bool) {

@@ -1,5 +1,5 @@
-// Package fused converts gradients to the words of exact64 and exact32 and back, in one pass over
-// memory with the totals, exponents and norm that a step needs.
+// Package fused turns the summed words of exact64 and exact32 into their mean, in one pass over
+// memory with the total and the norm that a step needs.
 //
 // Package exact defines every bit of the results. So these kernels are no part of a numerics class,
 // unlike those of worker/device/cpu, and may change without a new class.

@@ -6,7 +6,7 @@
 #pragma GCC target("avx2")
 #define INLINE static inline __attribute__((always_inline))
 
-enum { BLOCK = 256, NORM_ROWS = 16, MIN_EXPONENT = -96, MAX_EXPONENT = 96 };
+enum { BLOCK = 256, NORM_ROWS = 16 };
 
 // prefetch loads the line that lies 2 KiB ahead. The processor's own prefetcher stops at the end of
 // each page. The address may be invalid.
@@ -14,106 +14,10 @@ INLINE void prefetch(const void *p) { __builtin_prefetch((const void *)((uintptr
 
 INLINE __m256i load_words(const void *p) { return _mm256_load_si256((const __m256i *)p); }
 
-// put_words adds k to the words at p. The first words of a sum bypass the caches, so that their
-// memory is not read before it is written.
-INLINE void put_words(void *p, __m256i k, bool first, bool wide)
-{
-	if (first) _mm256_stream_si256(p, k);
-	else _mm256_store_si256(p, wide ? _mm256_add_epi64(k, load_words(p)) : _mm256_add_epi32(k, load_words(p)));
-}
-
 INLINE int64_t add_lanes(__m256i x) { return (int64_t)((uint64_t)x[0] + (uint64_t)x[1] + (uint64_t)x[2] + (uint64_t)x[3]); }
-
-// largest_magnitude returns the largest magnitude of a block, or a NaN. The bits of magnitudes have
-// the order of the magnitudes, and NaN are larger.
-INLINE __m128 largest_magnitude(const float *x)
-{
-	__m256i mask = _mm256_set1_epi32(0x7FFFFFFF), a = {0}, b = {0};
-	for (int i = 0; i < BLOCK; i += 16) {
-		a = _mm256_max_epi32(a, load_words(x + i) & mask);
-		b = _mm256_max_epi32(b, load_words(x + i + 8) & mask);
-	}
-	a = _mm256_max_epi32(a, b);
-	__m128i m = _mm_max_epi32(_mm256_castsi256_si128(a), _mm256_extracti128_si256(a, 1));
-	m = _mm_max_epi32(m, _mm_shuffle_epi32(m, 0x4E));
-	return (__m128)_mm_max_epi32(m, _mm_shuffle_epi32(m, 0xB1));
-}
-
-// The doubles from 16 to 32 are 2^-48 apart. So x + 24 rounds x to a word of exact64 if |x| < 8,
-// and the word is the difference between the bits of the sum and those of 24.
-#define ROUND_FIXED 24.0
-#define ROUND_FIXED_LIMIT 8.0f
-
-INLINE __m256i fixed_of_small(const float *x)
-{
-	__m256d round = _mm256_set1_pd(ROUND_FIXED);
-	return _mm256_sub_epi64((__m256i)(_mm256_cvtps_pd(_mm_load_ps(x)) + round), (__m256i)round);
-}
-
-INLINE int64_t fixed_of(float x) { return _mm_cvtsd_si64(_mm_set_sd((double)x * 0x1p48)); }
-
-INLINE fused_result to_fixed(int64_t *acc, const float *x, int64_t blocks, float limit, bool first)
-{
-	__m256i total = {0};
-	int64_t b = 0;
-	for (; b < blocks; b++, acc += BLOCK, x += BLOCK) {
-		float largest = largest_magnitude(x)[0];
-		if (!(largest < limit)) break;
-		for (int i = 0; i < BLOCK; i += 8) {
-			prefetch(x + i);
-			if (!first) prefetch(acc + i);
-			for (int j = i; j < i + 8; j += 4) {
-				__m256i k = largest < ROUND_FIXED_LIMIT
-					? fixed_of_small(x + j)
-					: (__m256i){fixed_of(x[j]), fixed_of(x[j + 1]), fixed_of(x[j + 2]), fixed_of(x[j + 3])};
-				put_words(acc + j, k, first, true);
-				total = _mm256_add_epi64(total, k);
-			}
-		}
-	}
-	_mm_sfence();
-	return (fused_result){b, add_lanes(total)};
-}
-
-fused_result fused_to_fixed(int64_t *acc, const float *x, int64_t blocks, float limit, bool first)
-{
-	return first ? to_fixed(acc, x, blocks, limit, true) : to_fixed(acc, x, blocks, limit, false);
-}
 
 // power_of_two returns 2^e for e in -1022..1023.
 INLINE double power_of_two(int e) { return ((__m128d)_mm_cvtsi64_si128((int64_t)(e + 1023) << 52))[0]; }
-
-INLINE fused_result to_blocks(int32_t *acc, const float *x, int64_t blocks, const int8_t *used, int8_t *seen, int fraction, bool first)
-{
-	double limit = power_of_two(fraction) - 0.5;
-	__m256i total = {0};
-	int64_t b = 0;
-	for (; b < blocks; b++, acc += BLOCK, x += BLOCK) {
-		__m128 largest = largest_magnitude(x);
-		double scale = power_of_two(fraction - used[b]);
-		if (!((double)largest[0] * scale < limit)) break;
-		int beyond = (_mm_cvtsi128_si32((__m128i)largest) >> 23) - 126;
-		beyond = beyond < MIN_EXPONENT ? MIN_EXPONENT : beyond > MAX_EXPONENT ? MAX_EXPONENT : beyond;
-		if (beyond > seen[b]) seen[b] = (int8_t)beyond;
-		for (int i = 0; i < BLOCK; i += 16) {
-			prefetch(x + i);
-			if (!first) prefetch(acc + i);
-			for (int j = i; j < i + 16; j += 8) {
-				// The product is exact, unless it is far below a half.
-				__m256i k = _mm256_cvtps_epi32(_mm256_load_ps(x + j) * (float)scale);
-				put_words(acc + j, k, first, false);
-				total = _mm256_add_epi32(total, k);
-			}
-		}
-	}
-	_mm_sfence();
-	return (fused_result){b, add_lanes(_mm256_add_epi32(total, _mm256_srli_epi64(total, 32)))};
-}
-
-fused_result fused_to_blocks(int32_t *acc, const float *x, int64_t blocks, const int8_t *used, int8_t *seen, int fraction, bool first)
-{
-	return first ? to_blocks(acc, x, blocks, used, seen, fraction, true) : to_blocks(acc, x, blocks, used, seen, fraction, false);
-}
 
 // put_means rounds eight means to floats, which bypass the caches, and adds their squares to lanes.
 INLINE void put_means(float *x, __m256d *lanes, __m256d low, __m256d high)

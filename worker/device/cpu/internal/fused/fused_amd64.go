@@ -15,29 +15,6 @@ import (
 // normBlock is the number of elements of a leaf of exact.SquaredNorm's tree.
 const normBlock = 4096
 
-// ToFixed is exact.ToFixed for the first done elements: whole blocks of exact.BlockElements, up to
-// the first block with a value that cannot be added. With first, it takes these words of acc for 0.
-func ToFixed(acc []int64, x []float32, limit float32, first bool) (done int, total int64) {
-	if !canRun(acc, x) {
-		return 0, 0
-	}
-	r := C.fused_to_fixed(pointerTo[C.int64_t](acc), pointerTo[C.float](x), C.int64_t(len(x)/exact.BlockElements),
-		C.float(limit), C.bool(first))
-	return int(r.blocks) * exact.BlockElements, int64(r.total)
-}
-
-// ToBlocks is like ToFixed for exact.ToBlocks with the exponents used, and exact.RaiseExponents of
-// seen. Only the lower 32 bits of total count.
-func ToBlocks(acc []int32, x []float32, used, seen []int8, fraction int, first bool) (done int, total int64) {
-	if !canRun(acc, x) {
-		return 0, 0
-	}
-	blocks := len(x) / exact.BlockElements
-	r := C.fused_to_blocks(pointerTo[C.int32_t](acc), pointerTo[C.float](x), C.int64_t(blocks),
-		pointerTo[C.int8_t](used[:blocks]), pointerTo[C.int8_t](seen[:blocks]), C.int(fraction), C.bool(first))
-	return int(r.blocks) * exact.BlockElements, int64(uint32(r.total))
-}
-
 // FromFixed is exact.FromFixed, and returns exact.SumInt64 of acc and exact.SquaredNorm of x. ok is
 // false unless the length is a multiple of 4,096.
 func FromFixed(x []float32, acc []int64, divisor float64) (total int64, squares float64, ok bool) {

@@ -33,48 +33,6 @@ func drawVector[T any](draw func(i int) T) []T {
 	return v[:testElements]
 }
 
-// drawValue returns a value below limit: often the largest one, or a tie between multiples of unit.
-func drawValue(rng *rand.Rand, limit float32, unit float64) float32 {
-	largest := math.Nextafter32(limit, 0)
-	v := []float32{
-		0, largest, math.SmallestNonzeroFloat32, float32((float64(rng.IntN(1000)) + .5) * unit),
-		float32(math.Ldexp(rng.Float64()*float64(limit), -rng.IntN(60))), rng.Float32() * limit,
-	}[rng.IntN(6)]
-	return min(v, largest) * float32(1-2*rng.IntN(2))
-}
-
-// spoilBlock puts a value that cannot be added into x in most trials. It returns the number of
-// elements before the block of that value.
-func spoilBlock(rng *rand.Rand, x []float32, limit func(i int) float32) int {
-	i := rng.IntN(len(x))
-	bad := []float32{float32(math.NaN()), float32(math.Inf(-1)), limit(i), -limit(i)}
-	if k := rng.IntN(6); k < len(bad) {
-		x[i] = bad[k]
-		return i / exact.BlockElements * exact.BlockElements
-	}
-	return len(x)
-}
-
-func TestToFixed(t *testing.T) {
-	rng := newRandom(t)
-	for trial := range 40 {
-		limit, first := exact.Limit(1<<rng.IntN(16)), trial%2 == 0
-		x := drawVector(func(i int) float32 { // blocks below 8 take another way
-			return drawValue(rng, min(limit, []float32{8, 9, 1 << 15}[i/exact.BlockElements%3]), 0x1p-48)
-		})
-		good := spoilBlock(rng, x, func(int) float32 { return limit })
-		acc := drawVector(func(int) int64 { return int64(rng.Uint64()) })
-		want := slices.Clone(acc)
-		if first {
-			clear(want[:good])
-		}
-		_, _, sum := exact.ToFixed(want, x[:good], limit)
-		if done, total := ToFixed(acc, x, limit, first); done != good || total != sum || !slices.Equal(acc, want) {
-			t.Fatalf("trial %d: %d elements with the total %d, want %d with %d, and the same words", trial, done, total, good, sum)
-		}
-	}
-}
-
 func drawExponents(rng *rand.Rand) []int8 {
 	e := make([]int8, exact.Blocks(testElements))
 	for b := range e {
@@ -82,29 +40,6 @@ func drawExponents(rng *rand.Rand) []int8 {
 	}
 	e[0], e[1] = exact.MinExponent, exact.MaxExponent
 	return e
-}
-
-func TestToBlocks(t *testing.T) {
-	rng := newRandom(t)
-	for trial := range 64 {
-		fraction, first, used, seen := trial/2, trial%2 == 0, drawExponents(rng), drawExponents(rng)
-		unit := func(i int) float64 { return math.Ldexp(1, int(used[i/exact.BlockElements])-fraction) }
-		limit := func(i int) float32 { return float32((math.Ldexp(1, fraction) - .5) * unit(i)) }
-		x := drawVector(func(i int) float32 { return drawValue(rng, limit(i), unit(i)) })
-		good := spoilBlock(rng, x, limit)
-		acc := drawVector(func(int) int32 { return int32(rng.Uint32()) })
-		want, wantSeen := slices.Clone(acc), slices.Clone(seen)
-		if first {
-			clear(want[:good])
-		}
-		_, _, sum := exact.ToBlocks(want, x[:good], used, fraction)
-		exact.RaiseExponents(wantSeen, x[:good])
-		done, total := ToBlocks(acc, x, used, seen, fraction, first)
-		if done != good || int32(total) != int32(sum) || !slices.Equal(acc, want) || !slices.Equal(seen, wantSeen) {
-			t.Fatalf("trial %d: %d elements with the total %d, want %d with %d, and the same words and exponents",
-				trial, done, int32(total), good, int32(sum))
-		}
-	}
 }
 
 func sameBits(a, b float32) bool { return math.Float32bits(a) == math.Float32bits(b) }
@@ -138,8 +73,8 @@ func TestMeans(t *testing.T) {
 
 func TestUnalignedVectorsAreLeft(t *testing.T) {
 	x, acc := drawVector(func(int) float32 { return 1 }), drawVector(func(int) int64 { return 1 })
-	if done, _ := ToFixed(acc[1:], x[1:], 8, true); done != 0 {
-		t.Errorf("converted %d unaligned elements", done)
+	if _, _, ok := FromFixed(x[1:][:normBlock], acc[1:][:normBlock], 1); ok {
+		t.Error("converted unaligned elements")
 	}
 	if _, _, ok := FromFixed(x[:normBlock+8], acc[:normBlock+8], 1); ok {
 		t.Error("took the norm of a part of a block")
