@@ -22,10 +22,7 @@ const bulkHeader = 64 // frameHeader, 5 zero bytes; but see hashAt, packedAt and
 type bulkConn struct {
 	net.Conn          // as it was accepted or dialled; closes the connection
 	raw      net.Conn // the socket
-	seal     *sealer  // nil: payloads travel in clear
-	hashed   bool     // frames in clear have a hash, and no CRC
-	// proves means that the receiving end needs no CRC, because the frames are sealed or hashed.
-	proves bool
+	seal     *sealer  // nil: payloads travel in clear, with a hash
 }
 
 // ringOrder makes each send happen before each later receive, in Go's memory model. A member
@@ -53,9 +50,7 @@ func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
 
 // sendPiece is send for a frame whose payload is a piece of a larger one.
 func (b *bulkSender) sendPiece(ctx context.Context, f *allreduce.Frame, p piece) error {
-	if f.CRC = 0; !b.proves {
-		f.SetCRC()
-	}
+	f.CRC = 0
 	putHeader(b.header[:], f)
 	p.put(b.header[:])
 	payload := joinBuffers(f.Payload)
@@ -63,7 +58,7 @@ func (b *bulkSender) sendPiece(ctx context.Context, f *allreduce.Frame, p piece)
 		payload = b.packPayload(payload)
 	}
 	f.Omitted = f.Payload.Len() - len(payload)
-	if b.hashed {
+	if b.seal == nil {
 		putHash(b.header[:], payload)
 	}
 	ringOrder.Add(1)
@@ -187,7 +182,7 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 	}
 	b.headed, b.filled = 0, 0
 	b.frame.Payload = append(b.frame.Payload[:0], payload)
-	if b.hashed {
+	if b.seal == nil {
 		if err := checkHash(b.header[:], payload); err != nil {
 			return nil, err
 		}
@@ -195,7 +190,7 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 	if b.frame.Omitted > 0 {
 		b.unpackPayload(into)
 	}
-	b.frame.Proved = b.seal != nil || b.hashed
+	b.frame.Proved = true
 	return &b.frame, nil
 }
 

@@ -28,7 +28,7 @@ const (
 // flowSender sends the frames of a link, whole on the first flow or in pieces on several. It opens
 // further flows when it first wants them, so a link with only small frames has one connection.
 type flowSender struct {
-	// openFlow opens flow 1, 2 and so on. It is nil if the peer knows only the first flow.
+	// openFlow opens flow 1, 2 and so on. If it is nil, frames stay whole.
 	openFlow func(ctx context.Context, flow int) (*bulkSender, error)
 	wanted   chan struct{} // signals that further flows would be used
 	cutBytes atomic.Int64  // sent in pieces
@@ -38,7 +38,6 @@ type flowSender struct {
 	closed bool
 
 	// The goroutine that sends owns the other fields.
-	adapts    bool // the peer takes unequal pieces
 	shares    shares
 	backlogs  backlogs
 	measured  time.Time // when the shares were last adapted
@@ -94,7 +93,7 @@ func (s *flowSender) send(ctx context.Context, f *allreduce.Frame) error {
 
 // adaptShares measures the flows now and then, and adapts shares and bursts to them.
 func (s *flowSender) adaptShares(flows []*bulkSender) {
-	if !s.adapts || time.Since(s.measured) < sharePeriod/4 {
+	if time.Since(s.measured) < sharePeriod/4 {
 		return
 	}
 	s.measured = time.Now()

@@ -23,7 +23,7 @@ func stalledLink(t *testing.T, sealed bool, stalled int) (a, b *link, resume cha
 	a, b = newLink(channelStream{back, there}, pathTCP), newLink(channelStream{there, back}, pathTCP)
 	for flow := range 4 {
 		wrap := func(c net.Conn) *bulkConn {
-			end := &bulkConn{Conn: c, raw: c, hashed: !sealed, proves: true}
+			end := &bulkConn{Conn: c, raw: c}
 			if sealed {
 				end.seal = &sealer{export: func(_ string, _ []byte, n int) ([]byte, error) { return bytes.Repeat([]byte{byte(flow)}, n), nil }}
 			}

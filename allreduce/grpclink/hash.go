@@ -9,9 +9,8 @@ import (
 	"github.com/ringleader-dev/ringleader/allreduce"
 )
 
-// hashXXH3 takes the place of a cipher on bulk connections in clear. It finds damaged frames at
-// twice the speed of CRC32C. Like CRC32C, it does not find forged ones.
-const hashXXH3 = "xxh3-64-seeded"
+// A hash takes the place of a cipher on bulk connections in clear. It finds damaged frames at twice
+// the speed of CRC32C. Like CRC32C, it does not find forged ones.
 
 // hashAt is the place of the hash in the header of a frame: its last 8 bytes.
 const hashAt = bulkHeader - 8

@@ -38,7 +38,6 @@ type link struct {
 	wakeups  chan struct{} // signals that the peer has changed a counter in shared memory
 
 	clear       bool         // payloads on bulk connections are not encrypted
-	cipher      string       // of bulk connections
 	bulkOut     *flowSender  // frames are sent through these connections; nil: not
 	bulkIn      flowReceiver // frames are received through these connections once one has arrived
 	bulkArrived chan struct{}
@@ -141,12 +140,7 @@ func (l *link) Room() bool {
 }
 
 // ProvesFrames implements allreduce.DirectLink.
-func (l *link) ProvesFrames() bool {
-	if l.bulkOut != nil {
-		return l.bulkOut.openFlows()[0].proves
-	}
-	return l.sealed
-}
+func (l *link) ProvesFrames() bool { return l.bulkOut != nil || l.sealed }
 
 // Recv implements allreduce.Link.
 func (l *link) Recv(ctx context.Context) (*allreduce.Frame, error) { return l.RecvInto(ctx, nil) }

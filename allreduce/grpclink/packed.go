@@ -17,7 +17,7 @@ const packedAt = 3
 // If a word does not fit, the payload is returned as it is. Only corruption produces such a word,
 // and dropping its top byte would hide the fault from the other members' totals.
 func (b *bulkSender) packPayload(words []byte) []byte {
-	if !b.proves || len(words)%4 != 0 {
+	if len(words)%4 != 0 {
 		return words
 	}
 	end := bulkHeader + pack24.Size(len(words))

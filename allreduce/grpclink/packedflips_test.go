@@ -27,7 +27,7 @@ func TestEveryFlipOfAPackedFrameIsRefused(t *testing.T) {
 		transmit := func(change func(record []byte)) error {
 			wire := new(tape)
 			open := func() *bulkConn {
-				c := &bulkConn{raw: wire, hashed: clear, proves: true}
+				c := &bulkConn{raw: wire}
 				if !clear {
 					c.seal = &sealer{export: func(_ string, _ []byte, n int) ([]byte, error) { return make([]byte, n), nil }}
 				}

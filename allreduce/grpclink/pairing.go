@@ -25,13 +25,10 @@ import (
 const (
 	// in a request: the dialling end can open a bulk connection; in a response: its name
 	keyBulk = "ringleader-bulk"
-	// in a request: the cipher that the dialling end prefers; in a response: the cipher of the
-	// link. An acceptor that names one needs no checksums of sealed frames.
-	keyCipher = "ringleader-cipher"
-	// in a request: the dialling end can cut frames into pieces; in a response: the names of the
-	// further flows, in order
+	// in a response: the names of the further flows, in order
 	keyFlows = "ringleader-flows"
-	// in a response: the acceptor takes pieces of any length
+	// Version 0.14 takes a peer that omits these two, or keyFlows in a request, for an older one.
+	keyCipher = "ringleader-cipher"
 	keyShares = "ringleader-shares"
 
 	bulkNameBytes = 16
@@ -84,16 +81,13 @@ func (i *invitations) withdraw(l *link) {
 	maps.DeleteFunc(i.flows, func(_ string, invited invitation) bool { return invited.link == l })
 }
 
-// inviteBulk adds the names of a link's bulk connections and their cipher to the response header.
-func (s *Server) inviteBulk(ctx context.Context, l *link, header metadata.MD) {
-	l.cipher = chooseCipher(ctx, l.clear)
-	header.Set(keyCipher, l.cipher)
+// inviteBulk adds the names of a link's bulk connections to the response header.
+func (s *Server) inviteBulk(l *link, header metadata.MD) {
+	header.Set(keyCipher, nameCipher(l.clear))
+	header.Set(keyShares, "yes")
 	header.Set(keyBulk, s.invited.invite(l, 0))
-	if len(metadata.ValueFromIncomingContext(ctx, keyFlows)) == 1 {
-		header.Set(keyShares, "yes")
-		for flow := 1; flow < maxFlows; flow++ {
-			header.Append(keyFlows, s.invited.invite(l, flow))
-		}
+	for flow := 1; flow < maxFlows; flow++ {
+		header.Append(keyFlows, s.invited.invite(l, flow))
 	}
 }
 
@@ -140,7 +134,7 @@ func (s *Server) pairBulk(c net.Conn) error {
 		return errors.New("no link waits for this connection")
 	}
 	l := invited.link
-	b, err := newBulkConn(c, l.clear, l.cipher)
+	b, err := newBulkConn(c, l.clear)
 	if err != nil {
 		return err
 	}
@@ -161,19 +155,15 @@ func openBulk(ctx context.Context, header metadata.MD, dial DialBulk, clear bool
 	if dial == nil || len(header.Get(keyBulk)) != 1 {
 		return nil
 	}
-	names, chosen, cipher := slices.Concat(header.Get(keyBulk), header.Get(keyFlows)), header.Get(keyCipher), cipherGCM
-	if len(chosen) == 1 {
-		cipher = chosen[0]
-	}
+	names := slices.Concat(header.Get(keyBulk), header.Get(keyFlows))
 	openFlow := func(ctx context.Context, flow int) (*bulkSender, error) {
 		if flow >= len(names) {
 			return nil, errors.New("the acceptor has invited no further flow")
 		}
-		b, err := dialInvited(ctx, dial, names[flow], clear, cipher)
+		b, err := dialInvited(ctx, dial, names[flow], clear)
 		if err != nil {
 			return nil, err
 		}
-		b.proves = b.hashed || !clear && len(chosen) == 1
 		return &bulkSender{bulkConn: b}, nil
 	}
 	first, err := openFlow(ctx, 0)
@@ -184,14 +174,12 @@ func openBulk(ctx context.Context, header metadata.MD, dial DialBulk, clear bool
 		first.splicer = newSplicer(first.raw)
 	}
 	sender := newFlowSender(first)
-	if len(names) > 1 && first.proves {
-		sender.openFlow, sender.adapts = openFlow, len(header.Get(keyShares)) == 1
-	}
+	sender.openFlow = openFlow
 	return sender
 }
 
 // dialInvited opens the bulk connection that the acceptor has given a name.
-func dialInvited(ctx context.Context, dial DialBulk, hexName string, clear bool, cipher string) (*bulkConn, error) {
+func dialInvited(ctx context.Context, dial DialBulk, hexName string, clear bool) (*bulkConn, error) {
 	name, err := hex.DecodeString(hexName)
 	if err != nil || len(name) != bulkNameBytes {
 		return nil, fmt.Errorf("%w: name of a bulk connection", errMessage)
@@ -202,14 +190,14 @@ func dialInvited(ctx context.Context, dial DialBulk, hexName string, clear bool,
 	if err != nil {
 		return nil, err
 	}
-	b, err := confirmBulk(ctx, c, name, clear, cipher)
+	b, err := confirmBulk(ctx, c, name, clear)
 	if err != nil {
 		_ = c.Close() // no frame was sent
 	}
 	return b, err
 }
 
-func confirmBulk(ctx context.Context, c net.Conn, name []byte, clear bool, cipher string) (*bulkConn, error) {
+func confirmBulk(ctx context.Context, c net.Conn, name []byte, clear bool) (*bulkConn, error) {
 	defer interruptAfter(ctx, c.SetDeadline)()
 	if _, err := c.Write(name); err != nil {
 		return nil, err
@@ -217,12 +205,12 @@ func confirmBulk(ctx context.Context, c net.Conn, name []byte, clear bool, ciphe
 	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
 		return nil, err
 	}
-	return newBulkConn(c, clear, cipher)
+	return newBulkConn(c, clear)
 }
 
 // newBulkConn finds the socket below TLS, and derives the keys of the frames.
-func newBulkConn(c net.Conn, clear bool, cipher string) (*bulkConn, error) {
-	b := &bulkConn{Conn: c, raw: c, hashed: clear && cipher == hashXXH3}
+func newBulkConn(c net.Conn, clear bool) (*bulkConn, error) {
+	b := &bulkConn{Conn: c, raw: c}
 	if !clear {
 		proved, ok := c.(interface{ ConnectionState() tls.ConnectionState })
 		if !ok {

@@ -2,10 +2,7 @@ package grpclink
 
 import (
 	"bytes"
-	"context"
 	"testing"
-
-	"google.golang.org/grpc/metadata"
 )
 
 // TestSealer sends frames around a change of keys.
@@ -36,14 +33,5 @@ func TestSealer(t *testing.T) {
 	}
 	if err := in.openFrame(make([]byte, len(text)), []byte("Header"), sealed[len(header):]); err == nil {
 		t.Errorf("opened a frame with another header")
-	}
-}
-
-func TestChooseCipher(t *testing.T) {
-	for _, offered := range []string{"a cipher of an earlier version", cipherGCM, hashXXH3, ""} {
-		ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs(keyCipher, offered))
-		if got := chooseCipher(ctx, false); got != cipherGCM {
-			t.Errorf("offered %q: chose %q, want %q", offered, got, cipherGCM)
-		}
 	}
 }

@@ -159,7 +159,7 @@ func (s *Server) Ring(st grpc.BidiStreamingServer[rpcpb.RingRequest, rpcpb.RingR
 	if o.link.sharedIn = newFrameQueue(s.openOfferedMemory(st.Context(), readOnly)); o.link.sharedIn != nil {
 		accepted.Set(keyMemory, memoryShared)
 	} else if s.invitesBulk(st.Context()) {
-		s.inviteBulk(st.Context(), o.link, accepted)
+		s.inviteBulk(o.link, accepted)
 		defer s.invited.withdraw(o.link)
 	}
 	if err := s.addOffer(h, o); err != nil {

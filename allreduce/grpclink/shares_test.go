@@ -97,6 +97,7 @@ func TestUnequalPieces(t *testing.T) {
 	}
 	defer l.Close()
 	sender, receiver := newFlowSender(nil), &flowReceiver{}
+	sender.measured = time.Now().Add(time.Hour) // so that the drawn weights stay
 	sender.flows, sender.openFlow = nil, func(context.Context, int) (*bulkSender, error) { return nil, errors.New("refused") }
 	defer sender.close(true)
 	defer receiver.close()
@@ -107,8 +108,8 @@ func TestUnequalPieces(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = out.(*net.TCPConn).SetWriteBuffer(64 << 10) // so that writes have to wait
-		sender.addFlow(&bulkSender{bulkConn: &bulkConn{Conn: out, raw: out, hashed: true, proves: true}})
-		receiver.addFlow(number, newBulkReceiver(&bulkConn{Conn: in, raw: in, hashed: true}))
+		sender.addFlow(&bulkSender{bulkConn: &bulkConn{Conn: out, raw: out}})
+		receiver.addFlow(number, newBulkReceiver(&bulkConn{Conn: in, raw: in}))
 	}
 	source := rand.NewChaCha8([32]byte{})
 	random, total := rand.New(source), 0

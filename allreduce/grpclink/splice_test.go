@@ -27,8 +27,8 @@ func clearPair(t *testing.T) (*bulkSender, *bulkReceiver) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, outErr := newBulkConn(a, true, hashXXH3)
-	in, inErr := newBulkConn(b, true, hashXXH3)
+	out, outErr := newBulkConn(a, true)
+	in, inErr := newBulkConn(b, true)
 	if err := errors.Join(outErr, inErr, a.SetWriteBuffer(200<<10), b.SetReadBuffer(200<<10)); err != nil {
 		t.Fatal(err)
 	}

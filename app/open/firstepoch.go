@@ -35,7 +35,7 @@ func (j Opening) planFirstEpoch(ctx context.Context, o *program.Options) error {
 			w.Program.Shuffle = job.ShuffleAll // as the preflight has chosen for the source
 		}
 		// A trainer's validations and checkpoints are at multiples of steps.
-		mayBegin := !hasTrainer && !j.lacksFirstEpoch && !w.Program.Waivers().Has(string(objection.ForkEpochs))
+		mayBegin := !hasTrainer && !w.Program.Waivers().Has(string(objection.ForkEpochs))
 		return program.ChooseFirstEpoch(ctx, source, w, c.Manifest.Step, mayBegin)
 	}
 	return nil

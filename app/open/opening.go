@@ -31,9 +31,8 @@ type JobOptions struct {
 	Lender *program.Lender
 	Debug  *program.Debug // nil: the program has no terminal
 
-	files           job.StoredFiles // names Copy for a worker, which reads it at the opening
-	keepsCopy       bool            // see program.Options
-	lacksFirstEpoch bool            // see job.PinRequest
+	files     job.StoredFiles // names Copy for a worker, which reads it at the opening
+	keepsCopy bool            // see program.Options
 }
 
 // History names the earlier runs from which a job takes settings.

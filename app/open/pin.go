@@ -27,7 +27,7 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	}
 	o.Environment = slices.Concat(o.Environment, secrets.Entries())
 	var notes strings.Builder
-	starter := Starter{Opener: o, JobOptions: JobOptions{files: r.Files, lacksFirstEpoch: r.LacksFirstEpoch}}
+	starter := Starter{Opener: o, JobOptions: JobOptions{files: r.Files}}
 	m, from, err := starter.OpenAtStart(ctx, &spec, newStartRequest(r), &notes)
 	if m == nil && objection.List(err) != nil && IsOutOfReach(err) {
 		return job.Pin{}, errors.New(err.Error()) // another worker may open the job

@@ -29,9 +29,6 @@ func (c *Client) StoreProject(ctx context.Context, digest string, pack func() ([
 			break
 		}
 	}
-	if status.Code(err) == codes.Unimplemented {
-		err = status.Error(codes.Unimplemented, "the coordinators are of a version that takes no projects")
-	}
 	if err != nil {
 		return "", fmt.Errorf("upload the project: %w", explainError(err))
 	}
@@ -91,9 +88,6 @@ func (c *Client) ReadProject(ctx context.Context, url string, to io.Writer) erro
 	}
 	if err == io.EOF {
 		return nil
-	}
-	if status.Code(err) == codes.Unimplemented {
-		err = status.Error(codes.Unimplemented, "the coordinators are of a version that sends no projects")
 	}
 	return fmt.Errorf("download the project: %w", cmp.Or(context.Cause(ctx), explainError(err)))
 }

@@ -130,8 +130,7 @@ func (ChangeAction) EnumDescriptor() ([]byte, []int) {
 
 type ClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The address of the caller, if it is a coordinator that has found that a restore has replaced its
-	// cluster by that of the callee.
+	// The address of a calling coordinator that has found its cluster replaced by that of the callee.
 	ReplacedAddress string `protobuf:"bytes,140,opt,name=replaced_address,json=replacedAddress,proto3" json:"replaced_address,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1317,7 +1316,7 @@ type Register struct {
 	Label          map[string]string      `protobuf:"bytes,11,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	Version        string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`                                                                       // of the program
 	NoPrograms     bool                   `protobuf:"varint,13,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the worker refuses jobs with a what.program
-	Programs       bool                   `protobuf:"varint,14,opt,name=programs,proto3" json:"programs,omitempty"`                                                                    // the worker accepts them. Without either field, that is unknown
+	Programs       bool                   `protobuf:"varint,14,opt,name=programs,proto3" json:"programs,omitempty"`                                                                    // the opposite, which a leader of version 0.14 reads
 	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`
 	ChoosesStart   bool                   `protobuf:"varint,90,opt,name=chooses_start,json=choosesStart,proto3" json:"chooses_start,omitempty"`            // the worker knows Prepare.start
 	ExitWhenIdleMs int64                  `protobuf:"varint,100,opt,name=exit_when_idle_ms,json=exitWhenIdleMs,proto3" json:"exit_when_idle_ms,omitempty"` // the worker wants a Dismiss after this long without work; 0: never
@@ -2489,15 +2488,13 @@ type Prepare struct {
 	Secrets   *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	// The job's store may have an earlier attempt. Without pin, the worker only chooses where the job
 	// starts; resume_url, resume_step and fork then describe the requested origin.
-	Start              *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
-	ResumeStep         int64         `protobuf:"varint,91,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
-	HostProbe          string        `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"` // as in SubmitJobRequest
-	StoredFiles        *StoredFiles  `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
-	RecordsHost        bool          `protobuf:"varint,151,opt,name=records_host,json=recordsHost,proto3" json:"records_host,omitempty"`                      // the leader knows Prepared.program_host
-	RecordsCorrections bool          `protobuf:"varint,170,opt,name=records_corrections,json=recordsCorrections,proto3" json:"records_corrections,omitempty"` // the leader knows Prepared.corrections
-	RecordsFirstEpoch  bool          `protobuf:"varint,201,opt,name=records_first_epoch,json=recordsFirstEpoch,proto3" json:"records_first_epoch,omitempty"`  // the leader knows Prepared.first_epoch_step
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	Start             *StartRequest `protobuf:"bytes,90,opt,name=start,proto3" json:"start,omitempty"`
+	ResumeStep        int64         `protobuf:"varint,91,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
+	HostProbe         string        `protobuf:"bytes,150,opt,name=host_probe,json=hostProbe,proto3" json:"host_probe,omitempty"` // as in SubmitJobRequest
+	StoredFiles       *StoredFiles  `protobuf:"bytes,160,opt,name=stored_files,json=storedFiles,proto3" json:"stored_files,omitempty"`
+	RecordsFirstEpoch bool          `protobuf:"varint,201,opt,name=records_first_epoch,json=recordsFirstEpoch,proto3" json:"records_first_epoch,omitempty"` // always true, because a worker of version 0.14 reads it
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Prepare) Reset() {
@@ -2614,20 +2611,6 @@ func (x *Prepare) GetStoredFiles() *StoredFiles {
 	return nil
 }
 
-func (x *Prepare) GetRecordsHost() bool {
-	if x != nil {
-		return x.RecordsHost
-	}
-	return false
-}
-
-func (x *Prepare) GetRecordsCorrections() bool {
-	if x != nil {
-		return x.RecordsCorrections
-	}
-	return false
-}
-
 func (x *Prepare) GetRecordsFirstEpoch() bool {
 	if x != nil {
 		return x.RecordsFirstEpoch
@@ -2640,7 +2623,6 @@ type Registered struct {
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	HeartbeatMs   int64                  `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"` // interval for the worker's heartbeats
 	Stores        string                 `protobuf:"bytes,3,opt,name=stores,proto3" json:"stores,omitempty"`                               // the leader's --stores, which the worker hides from programs; may be empty
-	Dismisses     bool                   `protobuf:"varint,100,opt,name=dismisses,proto3" json:"dismisses,omitempty"`                      // the leader knows Register.exit_when_idle_ms
 	Lineage       *Lineage               `protobuf:"bytes,170,opt,name=lineage,proto3" json:"lineage,omitempty"`                           // as in ClusterResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2695,13 +2677,6 @@ func (x *Registered) GetStores() string {
 		return x.Stores
 	}
 	return ""
-}
-
-func (x *Registered) GetDismisses() bool {
-	if x != nil {
-		return x.Dismisses
-	}
-	return false
 }
 
 func (x *Registered) GetLineage() *Lineage {
@@ -3963,7 +3938,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\adismiss\x18d \x01(\v2\x1a.ringleader.rpc.v1.DismissH\x00R\adismiss\x12D\n" +
 	"\fsearch_store\x18\xaa\x01 \x01(\v2\x1e.ringleader.rpc.v1.SearchStoreH\x00R\vsearchStoreB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"\xc9\x04\n" +
+	"\x05Drain\"\xa6\x04\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
@@ -3979,17 +3954,14 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"resumeStep\x12\x1e\n" +
 	"\n" +
 	"host_probe\x18\x96\x01 \x01(\tR\thostProbe\x12B\n" +
-	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12\"\n" +
-	"\frecords_host\x18\x97\x01 \x01(\bR\vrecordsHost\x120\n" +
-	"\x13records_corrections\x18\xaa\x01 \x01(\bR\x12recordsCorrections\x12/\n" +
-	"\x13records_first_epoch\x18\xc9\x01 \x01(\bR\x11recordsFirstEpoch\"\xb0\x01\n" +
+	"\fstored_files\x18\xa0\x01 \x01(\v2\x1e.ringleader.rpc.v1.StoredFilesR\vstoredFiles\x12/\n" +
+	"\x13records_first_epoch\x18\xc9\x01 \x01(\bR\x11recordsFirstEpochJ\x06\b\x97\x01\x10\x98\x01J\x06\b\xaa\x01\x10\xab\x01R\frecords_hostR\x13records_corrections\"\xa3\x01\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\x12\x1c\n" +
-	"\tdismisses\x18d \x01(\bR\tdismisses\x125\n" +
-	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineage\"\xea\a\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\x125\n" +
+	"\alineage\x18\xaa\x01 \x01(\v2\x1a.ringleader.rpc.v1.LineageR\alineageJ\x04\bd\x10eR\tdismisses\"\xea\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
