@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
@@ -24,7 +25,8 @@ type source struct {
 	job        string // id, if the user has named a job
 	checkpoint string // URL; empty until the leader or this machine has chosen
 	asked      bool   // the leader has been asked
-	isCompared bool   // see warnOfChangedSources
+	present    string // see findPresent
+	isCompared bool   // present is known
 }
 
 // sourceOf returns the source with a path or URL, which may be empty.
@@ -79,26 +81,42 @@ func (s *Submitter) listSources(urls ...string) (sources []*rpcpb.Source) {
 	return sources
 }
 
-// sourceLimit bounds how long a repeated submission looks at a source, only to warn.
+// sourceLimit bounds how long a repeated submission looks at a source.
 const sourceLimit = 3 * time.Second
 
-// warnOfChangedSources warns if a key is in use, and the leader has answered with the checkpoint
-// that a source stood for at that time, which is not the present one.
-func (s *Submitter) warnOfChangedSources(ctx context.Context, key string, spec job.Spec) {
+// compareSources looks at a key that is in use, for which the leader has answered with the
+// checkpoint that a source stood for at that time. If that is not the present one, an unfinished
+// job goes on with a warning, and the result of a complete one is refused.
+func (s *Submitter) compareSources(ctx context.Context, key string, spec job.Spec) error {
 	for _, url := range []string{s.Resume, spec.What.Start.From} {
 		from := s.sourceOf(url)
-		if from.checkpoint == "" || from.isCompared || url == s.Resume && s.resumesOwnStore(spec) {
+		if from.checkpoint == "" || url == s.Resume && s.resumesOwnStore(spec) {
 			continue
 		}
-		from.isCompared = true
-		if s.findJob(ctx, key) == nil {
+		old := s.findJob(ctx, key)
+		if old == nil {
 			continue
 		}
-		if present := s.findPresent(ctx, from); present != "" && present != path.Base(from.checkpoint) {
-			s.printNotes([]string{printable.Escape(fmt.Sprintf("%s now stands for %s, but the job with this key began with %s; "+
-				"to train from the present source, use a new --key", cmp.Or(from.job, url), present, from.checkpoint))})
+		isFirst := !from.isCompared
+		if isFirst {
+			from.present, from.isCompared = s.findPresent(ctx, from), true
+		}
+		if from.present == "" || from.present == path.Base(from.checkpoint) {
+			continue
+		}
+		text := printable.Escape(fmt.Sprintf("%s now stands for %s, but the job with this key began with %s; "+
+			"to train from the present source, use a new --key", cmp.Or(from.job, url), from.present, from.checkpoint))
+		// A script may have pointed the name at the result, as when it publishes a model.
+		isOwnResult := slices.ContainsFunc(old.Checkpoints, func(c *rpcpb.CheckpointInfo) bool { return c.Directory == from.present })
+		isComplete := old.State == rpcpb.JobState_JOB_STATE_SUCCEEDED && spec.How.StopAt == 0
+		// A source that is a job can only have trained on, and a sweep of forks may be extended.
+		if isComplete && !isOwnResult && from.job == "" {
+			return exitcode.With(exitcode.Input, fmt.Errorf("--key %s: %s. The earlier result is that of job %s", printable.Escape(key), text, old.Id))
+		} else if isFirst {
+			s.printNotes([]string{text})
 		}
 	}
+	return nil
 }
 
 // findPresent returns the directory of the checkpoint that a source stands for now, or "".

@@ -224,6 +224,10 @@ func (st Starter) decideIntact(ctx context.Context, spec job.Spec, s *survey) (v
 
 // followRule turns the verdict into a Start. findOrigin returns the requested origin.
 func (st Starter) followRule(ctx context.Context, spec job.Spec, s *survey, findOrigin func() (Resume, error)) (start Start, err error) {
+	if own := s.listOwn(spec.What); len(own) > 0 && s.isOfDirectory(own[0]) && s.isOutdated(own[0], 0) {
+		return start, exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: its run is complete, and %s. `--resume %[1]s` takes the earlier result",
+			s.Attempt.Dir, printable.Escape(strings.Join(s.compareSources(own[0]), "; "))))
+	}
 	if a := s.Attempt; a != nil && a.What.Digest() != spec.What.Digest() {
 		return start, exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: not empty: its run has the job digest %s, and this job %s%s; "+
 			"allowed: an empty or new directory, or the same job", a.Dir, a.What.Digest(), spec.What.Digest(), jobview.Describe(spec.What, a.What)))

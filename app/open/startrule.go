@@ -75,7 +75,9 @@ func decideStart(spec job.Spec, s *situation) verdict {
 	}
 	for _, c := range own {
 		// An older run must not stand in either, since the store's name would not mean it.
-		if s.isOutdated(c, spec.LastStep()) {
+		if isOutdated := s.isOutdated(c, spec.LastStep()); isOutdated && s.isOfDirectory(c) {
+			return verdict{from: c, conflicts: true}
+		} else if isOutdated {
 			return s.beginAgain("has a result of this job from a source that has changed since; that result is %s", c.url)
 		}
 		if !c.damaged && s.nameChange(spec.What, c) == "" {
@@ -159,19 +161,32 @@ func (s *situation) beginAgain(format string, args ...any) verdict {
 
 func (s *situation) isOfDirectory(c *storedCheckpoint) bool { return s.Attempt != nil && c.ofAttempt }
 
-// isOutdated reports whether c is another attempt's result from a source that now has another
-// state. A source that cannot be read has not changed, but one that was not recorded may have.
+// isOutdated reports whether c is a result from a source that now has another state. A source that
+// cannot be read has not changed. One that was not recorded may have, if another attempt asks.
 func (s *situation) isOutdated(c *storedCheckpoint, last ringleader.Step) bool {
-	if c.ofAttempt || !c.hasEnded(last) || c.run != nil && c.run.Newest().Step != c.step {
+	if c.ofAttempt {
+		last = 0 // the attempt may go on after its how.stop_at
+	}
+	if !c.hasEnded(last) || c.run != nil && c.run.Newest().Step != c.step {
 		return false
 	}
-	hasChanged := func(was, now checkpoints.Source) bool {
-		return now.URL != "" && !isSameSource(was, now)
-	}
+	was, now := c.startSource(), s.started
 	if s.Resume != "" { // the weights came from there, whatever what.start says
-		return c.origin != nil && hasChanged(c.origin.Source, s.resumed)
+		if c.origin == nil || c.ofAttempt && s.namesStore {
+			return false
+		}
+		was, now = c.origin.Source, s.resumed
+	} else if was.URL == "" {
+		return false
 	}
-	return c.what.Start.From != "" && hasChanged(c.startSource(), s.started)
+	// A script may have pointed the name at the result, as when it publishes a model.
+	isOwnResult := slices.ContainsFunc(s.stored, func(own storedCheckpoint) bool {
+		return own.ofAttempt && path.Base(own.url) == path.Base(now.URL)
+	})
+	if c.ofAttempt && (was.URL == "" || isOwnResult) {
+		return false
+	}
+	return now.URL != "" && !isSameSource(was, now)
 }
 
 func (c *storedCheckpoint) startSource() checkpoints.Source {
@@ -304,7 +319,7 @@ func (s *situation) compareSources(c *storedCheckpoint) (warnings []string) {
 		if now.URL != "" {
 			present = "now stands for " + describeSource(now)
 		}
-		warnings = append(warnings, fmt.Sprintf("%s %s %s, but the run that continues began with %s; "+
+		warnings = append(warnings, fmt.Sprintf("%s %s %s, but the run began with %s; "+
 			"to train from another source, use a new --dir or --key with --from-scratch", flag, name, present, describeSource(was)))
 	}
 	compare("--start-from", s.StartName, c.startSource(), s.started)

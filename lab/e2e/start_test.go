@@ -283,7 +283,11 @@ func TestStoredJobOutlivesItsSource(t *testing.T) {
 	want := wantStart(t, 1, "", append(fork, "--dir", dir)...)
 	wantStart(t, 1, "", append(fork, "--set=how.store="+stores+"/k", "--stop-at=2")...)
 	noError(t, errors.Join(os.Remove(link), os.Symlink(replacement, link)))
-	wantStart(t, 4, "now stands for", append(fork, "--dir", dir)...)
+	_, stderr, err := runProgram(t, slices.Concat([]string{"local", "--dir", dir}, fork)...)
+	if err == nil || !strings.Contains(stderr, "its run is complete, and --resume "+link+" now stands for") {
+		t.Errorf("a complete run from a replaced source: %v\n%s", err, stderr)
+	}
+	wantStart(t, 4, "", "--resume", dir, "--dir", dir)
 	wantStart(t, 2, "now stands for", append(fork, "--set=how.store="+stores+"/k", "--stop-at=3")...)
 	d := startCoordinator(t)
 	d.startWorker("w", "cpu")

@@ -196,6 +196,9 @@ func (m *model) repeatKey(n *name, now Inputs) *Violation {
 	if n.final == "" || n.runs[0].inputs.Examples != now.Examples || c.Start == OwnStore || c.FromScratch || c.StopAt > 0 {
 		return nil
 	}
+	if n.runs[len(n.runs)-1].isOutdated(now) {
+		return nil // the submitter refuses it, and not every world has one
+	}
 	if got := m.world.Train(c, now, Denial{}); got.Final != n.final {
 		return violate(SuccessIsCurrent, "a repeated key has lost its result: it returns %q in place of %s. %s", got.Final, n.final, got.Refusal)
 	}

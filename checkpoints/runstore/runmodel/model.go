@@ -45,6 +45,12 @@ func (r *run) mayHaveOtherSource(now Inputs) bool {
 	return now.Source != r.inputs.Source || r.first.Release == Release08 && r.first.Start == Fork
 }
 
+// isOutdated reports whether the run is complete, and its recorded source has another state now.
+func (r *run) isOutdated(now Inputs) bool {
+	isRecorded := r.first.Release != Release08 || r.first.Start != Fork
+	return r.isComplete() && isRecorded && now.Source != 0 && now.Source != r.inputs.Source
+}
+
 // startVersion returns the version of the source that is part of the run's job, or 0.
 func (r *run) startVersion() int {
 	if r.first.Start != StartFrom {
@@ -151,7 +157,9 @@ func (m *model) expectRun(c Command, now Inputs) expectation {
 	if n := m.names[c.Name]; n != nil {
 		own := n.runs[len(n.runs)-1]
 		if len(own.checkpoints) > 0 {
-			return resume(own)
+			e := resume(own)
+			e.isRefused = e.isRefused || own.isOutdated(now)
+			return e
 		}
 		givenUp = own.after
 	}
@@ -189,7 +197,10 @@ func (m *model) expectAmong(hasOrigin func(*run) bool, c Command, now Inputs, st
 	}
 	hasEnded := func(r *run) bool { return r.isComplete() || m.hasEndedAt(r, c.lastStep()) }
 	isStale := func(r *run) bool {
-		return hasOrigin(r) && !r.isOfKey(c.Name) && hasEnded(r) && now.Source != 0 && r.mayHaveOtherSource(now)
+		if r.isOfKey(c.Name) {
+			return hasOrigin(r) && r.isOutdated(now)
+		}
+		return hasOrigin(r) && hasEnded(r) && now.Source != 0 && r.mayHaveOtherSource(now)
 	}
 	ofKey := m.findRun(func(r *run) bool { return isSameJob(r) && r.isOfKey(c.Name) })
 	r := cmp.Or(ofKey, m.findRun(func(r *run) bool { return isSameJob(r) || isStale(r) }))

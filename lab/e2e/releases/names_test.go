@@ -66,7 +66,7 @@ func TestSourcesOfKeys(t *testing.T) {
 	s.runCommand(tune)
 	s.writeFile(".inputs", "0 1 0")
 	s.runCommand(base + "relabelled --wait")
-	s.checkOutput(tune, "now stands for step-00000008.* began with .*step-00000008")
+	s.checkOutput(tune, "--key tuned: .*now stands for step-00000008.* began with .*step-00000008.* The earlier result is")
 	s.runCommand("job submit job.yaml --key busy --set what.steps=1000000")
 	noError(t, local.Poll(t.Context(), limit, "a checkpoint", func(context.Context) (bool, error) {
 		_, err := s.tryCommand("checkpoint list busy/step-best")
