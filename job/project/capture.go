@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -183,7 +184,7 @@ func beginCopy(l *Loading) *Copy {
 	c.Packages = maps.Collect(maps.All(c.Packages))
 	c.Listings = maps.Collect(maps.All(c.Listings))
 	c.Roles[c.Main] = roleMain
-	c.artifacts = nil
+	c.artifacts, c.changedMs = nil, map[string]int64{}
 	for _, name := range l.Artifacts {
 		c.artifacts = append(c.artifacts, c.nameFile(name))
 	}
@@ -322,6 +323,7 @@ func (c *capture) storeFile(name string, role Role) {
 	var mode os.FileMode
 	if info, err := os.Stat(name); err == nil {
 		mode = info.Mode()
+		c.changedMs[c.nameFile(name)] = time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix()).UnixMilli()
 	}
 	c.storeContent(c.nameFile(name), newFile(content, mode), role)
 }

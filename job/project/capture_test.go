@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -112,6 +113,20 @@ func TestCopyIsWholeOrRefused(t *testing.T) {
 		if err == nil && string(got.files[l.Modules[0]].content) != "as it was imported" {
 			t.Fatalf("the copy has %v", got.files)
 		}
+	}
+}
+
+func TestOldFileIsAnEditOnlyInThePlaceOfAnother(t *testing.T) {
+	const files = "git init -q; echo 1 | tee a.json b.json; git add .;"
+	before, _ := Capture(describeLoading(t, files, "a.json"))
+	before.Record.StoredMs = math.MaxInt64
+	more, _ := Capture(describeLoading(t, files, "a.json", "b.json"))
+	if edited := before.ListEdited(more); len(edited) > 0 {
+		t.Errorf("a further file: got %q", edited)
+	}
+	other, _ := Capture(describeLoading(t, files, "b.json"))
+	if edited := before.ListEdited(other); !slices.Contains(edited, "b.json") {
+		t.Errorf("another file: got %q", edited)
 	}
 }
 

@@ -90,6 +90,8 @@ type Copy struct {
 	files     map[string]file // by absolute path
 	untracked []string        // the stored files that git does not track, if they come from a clone
 	artifacts []string        // see Usage; only the process that has captured the copy knows them
+	// changedMs has the ctime of the files that this process has stored.
+	changedMs map[string]int64
 }
 
 // Files returns the user's files, with names that begin at Root.

@@ -158,11 +158,12 @@ func (c *Copy) findCounterpart(name string, other *Index, hash func(string) stri
 // A copy from version 0.14 may have files of a library's compile cache, which do not count.
 func (c *Copy) ListEdited(later *Copy) []string {
 	isRebuilt := c.findRebuilt(later)
+	hashLater := func(name string) string { return cmp.Or(later.hashRecorded(name), later.Built[name]) }
 	edited := slices.DeleteFunc(c.listRecorded(), func(name string) bool {
 		if slices.Contains(later.artifacts, name) {
 			return true
 		}
-		sum := c.findCounterpart(name, &later.Index, func(name string) string { return cmp.Or(later.hashRecorded(name), later.Built[name]) })
+		sum := c.findCounterpart(name, &later.Index, hashLater)
 		if sum == "" && (c.HasOutputs || c.Directory == "") {
 			sum = hashFile(name)
 		}
@@ -173,8 +174,12 @@ func (c *Copy) ListEdited(later *Copy) []string {
 	if c.Directory == "" { // see CaptureTracked: c does not know which files the program reads
 		return c.shortenNames(edited)
 	}
+	hasDropped := slices.ContainsFunc(c.listRecorded(), func(name string) bool { return c.findCounterpart(name, &later.Index, hashLater) == "" })
 	added := slices.DeleteFunc(later.listRecorded(), func(name string) bool {
-		return later.Roles[name] != roleRead || later.findCounterpart(name, &c.Index, c.hashRecorded) != ""
+		// An old file is first read when its cache is lost. In the place of another one, it counts.
+		changedMs, isKnown := later.changedMs[name]
+		isOld := isKnown && changedMs < c.Record.StoredMs && !hasDropped
+		return isOld || later.Roles[name] != roleRead || later.findCounterpart(name, &c.Index, c.hashRecorded) != ""
 	})
 	return append(c.shortenNames(edited), later.shortenNames(added)...)
 }
