@@ -3,8 +3,10 @@ package checkpoints
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,16 +43,32 @@ func ReadWritten(ctx context.Context, store Store) (all Written, _ error) {
 		return nil, err
 	}
 	for _, list := range lists {
-		text, err := object.ReadOptional(ctx, store, list.Name, maxSmall)
-		if err != nil && !errors.Is(err, ErrNotExist) && !IsDamage(err) {
+		files, err := readWrittenList(ctx, store, list.Name)
+		if err != nil {
 			return nil, err
 		}
-		var files Written
-		if json.Unmarshal(text, &files) == nil {
-			all = append(all, files...)
-		}
+		all = append(all, files...)
 	}
 	return all, nil
+}
+
+func readWrittenList(ctx context.Context, store Store, name string) (files Written, _ error) {
+	text, err := object.ReadOptional(ctx, store, name, maxSmall)
+	if err != nil && !errors.Is(err, ErrNotExist) && !IsDamage(err) {
+		return nil, err
+	}
+	if json.Unmarshal(text, &files) != nil {
+		return nil, nil
+	}
+	return files, nil
+}
+
+func writeWrittenList(ctx context.Context, store Store, name string, files Written) error {
+	text, err := encodeJSON("written files", files)
+	if err != nil {
+		return err
+	}
+	return WriteObject(ctx, store, name, text, false)
 }
 
 // ListNames returns each name once.
@@ -101,6 +119,37 @@ func (w Written) includesDisk(p *job.Program) bool {
 	return !exists || slices.ContainsFunc(w, func(f WrittenFile) bool { return f.Size == now.Size && f.Blocks == now.Blocks })
 }
 
+// maxShared bounds a shared list, since some programs give their outputs new names in each job.
+const maxShared = 1000
+
+// nameShared names the shared list of the program at a path.
+func nameShared(program string) string {
+	return fmt.Sprintf("written-%.16x.json", sha256.Sum256([]byte(program)))
+}
+
+// ReadShared returns the files that any of a person's jobs with the program at a path has written:
+// the jobs of a sweep share a best score, and a worker keeps a cache from one job to the next. The
+// store is her folder of projects. A damaged list counts as empty.
+func ReadShared(ctx context.Context, store Store, program string) (Written, error) {
+	return readWrittenList(ctx, store, nameShared(program))
+}
+
+// Share adds files to the list of ReadShared. If two workers race, the files of one may be missing
+// until it shares them again.
+func (w Written) Share(ctx context.Context, store Store, program string) error {
+	shared, err := ReadShared(ctx, store, program)
+	before := len(shared)
+	for _, f := range w {
+		if f = (WrittenFile{Name: f.Name, IsResult: f.IsResult}); !slices.Contains(shared, f) {
+			shared = append(shared, f)
+		}
+	}
+	if err != nil || len(shared) == before {
+		return err
+	}
+	return writeWrittenList(ctx, store, nameShared(program), shared[max(0, len(shared)-maxShared):])
+}
+
 // WrittenRecorder keeps the list of one process in a store. The zero value is ready for use.
 type WrittenRecorder struct {
 	mu     sync.Mutex
@@ -127,10 +176,7 @@ func (r *WrittenRecorder) Record(ctx context.Context, store Store, files Written
 	if r.name == "" {
 		r.name = WrittenPrefix + strings.ToLower(rand.Text()) + ".json"
 	}
-	text, err := encodeJSON("written files", r.files)
-	if err == nil {
-		err = WriteObject(ctx, store, r.name, text, false)
-	}
+	err := writeWrittenList(ctx, store, r.name, r.files)
 	r.isKept = err == nil
 	return err
 }

@@ -57,7 +57,7 @@ def evaluate(params, config):
 func TestRandomInInit(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), "import random"+replaced(t, "[0.5]", "[random.random()]"))
 	if a, b := open(t, o), open(t, o); a.Fingerprint != b.Fingerprint {
-		t.Errorf("first parameters %x and %x", a.FirstParameters(), b.FirstParameters())
+		t.Errorf("first parameters %x and %x", a.first, b.first)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestFirstParametersAgain(t *testing.T) {
 	p := open(t, o)
 	tr := newTrainer(t, p, 1)
 	want := tr.finish(t).Digest()
-	if p.FirstParameters() != nil {
+	if p.first != nil {
 		t.Error("the first parameters are still there")
 	}
 	tr.DropState()
@@ -91,7 +91,7 @@ func TestReloadCanBeCancelled(t *testing.T) {
 		t.Errorf("got %v, want a cancellation", err)
 	}
 	noError(t, prepare(t.Context()))
-	if p.FirstParameters() == nil {
+	if p.first == nil {
 		t.Error("the initial weights were not loaded")
 	}
 	if got := tr.finish(t).Digest(); got != want {

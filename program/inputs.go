@@ -3,8 +3,10 @@ package program
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -72,7 +74,7 @@ func (d *Description) CompareInputs(was *job.Program, w inputs.Wording) []object
 }
 
 // compareInputs leaves out a worker whose inputs are not those of the job's submission.
-func (p *Program) compareInputs(w *job.What) error {
+func (p *Program) compareInputs(ctx context.Context, w *job.What) error {
 	o := &p.options
 	found := p.CompareInputs(&w.Program, inputs.Wording{
 		Than:     "at the job's submission",
@@ -84,6 +86,9 @@ func (p *Program) compareInputs(w *job.What) error {
 		found = slices.DeleteFunc(found, func(o objection.Objection) bool { return objection.Array.Covers(o.Name) })
 		now = job.Program{}
 	}
+	if len(found) > 0 { // another process may have written a file during the loading
+		o.readWritten(ctx)
+	}
 	found = slices.Concat(o.listWritten(), p.Made).Excuse(found, &w.Program, &now, false)
 	if err := w.Program.Waivers().Check(found...); err != nil && (o.Debug == nil || o.Debug.ReplayFolder == "") {
 		return p.blameHost(&Error{Text: err.Error(), Local: true, cause: err})
@@ -94,19 +99,40 @@ func (p *Program) compareInputs(w *job.What) error {
 	return nil
 }
 
-// readWritten asks the job's store for the files that its other processes have written.
-func (o *Options) readWritten(ctx context.Context) error {
+// readWritten asks for the files that other processes and jobs of the program have written.
+func (o *Options) readWritten(ctx context.Context) {
 	if o.UseStore == nil {
-		return nil
+		return
 	}
+	var own, shared checkpoints.Written
 	err := o.UseStore(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
-		o.Written, err = checkpoints.ReadWritten(ctx, store)
+		own, err = checkpoints.ReadWritten(ctx, store)
 		return err
 	})
+	err = errors.Join(err, o.useProjects(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
+		shared, err = checkpoints.ReadShared(ctx, store, o.Copy.Main)
+		return err
+	}))
+	o.Written = append(own, shared...)
 	if err != nil && o.Log != nil { // it matters only if such a file differs
 		o.Log.Warn("the files that the job has written are unknown", "error", err)
 	}
-	return context.Cause(ctx)
+}
+
+// useProjects calls do with the cluster's folder of the job's stored files, if it has one.
+func (o *Options) useProjects(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
+	if !o.Files.OnCluster || o.Copy == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordLimit)
+	defer cancel()
+	folder, _ := path.Split(o.Files.Archive)
+	store, err := o.OpenStore(ctx, folder)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	return do(ctx, store)
 }
 
 // listWritten also has the files that the submitter's loading has made.
@@ -129,5 +155,9 @@ func (o *Options) recordWritten(files checkpoints.Written) {
 	err := o.UseStore(ctx, func(ctx context.Context, store checkpoints.Store) error { return o.recorder.Record(ctx, store, files) })
 	if err != nil && o.Note != nil {
 		o.Note("a restart may object to a file that the program has written, since the store does not know of it: " + err.Error())
+	}
+	err = o.useProjects(ctx, func(ctx context.Context, store checkpoints.Store) error { return files.Share(ctx, store, o.Copy.Main) })
+	if err != nil && o.Log != nil {
+		o.Log.Warn("other jobs may object to a file that this one has written", "error", err)
 	}
 }

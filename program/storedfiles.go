@@ -53,6 +53,7 @@ func (p *Program) unpackCopy(ctx context.Context) error {
 	if err := p.fetchCopy(ctx); err != nil || o.Copy == nil {
 		return err
 	}
+	o.readWritten(ctx)
 	folder, err := o.Sandbox.NewFolder()
 	if err != nil {
 		return fmt.Errorf("make a folder for the job's stored files: %w", err)

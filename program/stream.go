@@ -89,14 +89,6 @@ func (d *Description) CheckSchedule(w *job.What, step ringleader.Step) error {
 		"want --fork with more what.steps, or a constant rate", w.Steps, step)
 }
 
-// StreamVersion returns what.program.stream_version.
-func (d *Description) StreamVersion() int {
-	if d.stream != nil && d.stream.record.Revised {
-		return job.StreamVersion
-	}
-	return 0
-}
-
 // NeedsParts tells whether workers can open the job only if its store has the file of PackParts.
 // Otherwise the first one finds the parts by their digest, and stores them.
 func (d *Description) NeedsParts() bool { return d.stream != nil && !d.stream.isPlain }

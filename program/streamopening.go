@@ -81,7 +81,6 @@ func openStream(ctx context.Context, l loader, native []string) (*openedStream, 
 	}
 	if s.record != o.record {
 		s.record.Time, s.record.Folder, s.record.Apart = began.UnixNano(), s.listing.Folder, o.isApart
-		s.record.Revised = s.record.Revised || o.isApart
 	}
 	s.isPlain = s.isPlain && !hasSecrets && !o.isApart
 	_, err = s.chooseParts(ctx)
@@ -127,7 +126,7 @@ const sampledParts = 4
 
 // surveyParts fills in what only reading tells: the samples, the form and the empty shards.
 func (s *streamOpening) surveyParts(ctx context.Context) error {
-	r, request := s.record, pyproc.SurveyRequest{Refills: s.options.Advise && !s.order.Columns && s.order.Epochs == 0}
+	r, request := s.record, pyproc.SurveyRequest{}
 	for i, n := 0, len(r.Parts); i < n; i += (n + sampledParts - 1) / sampledParts {
 		request.Sampled = append(request.Sampled, i)
 	}
@@ -148,8 +147,7 @@ func (s *streamOpening) surveyParts(ctx context.Context) error {
 	for _, shard := range found.Empty {
 		r.Start[shard] = checkpoints.EndPosition(s.order.Epochs)
 	}
-	if r.Form, r.Revised = found.Form, found.Refills; len(found.Empty) > 0 && s.order.Epochs == 0 {
-		r.Revised = true
+	if r.Form = found.Form; len(found.Empty) > 0 && s.order.Epochs == 0 {
 		s.note("shard %d gets only empty parts, and trains nothing; other what.shards or the default "+
 			"what.program.shuffle would give it examples", found.Empty[0])
 	}
@@ -327,7 +325,6 @@ type surveyed struct {
 	Hashes  []int64 // of the spots; -1: the part ends before
 	Empty   []ringleader.Shard
 	Form    map[string]string
-	Refills bool
 	Tables  bool
 }
 

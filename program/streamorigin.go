@@ -127,11 +127,9 @@ func (s *streamOpening) keepParts(ctx context.Context, was *parts.Record, traine
 		if !s.readsAlike() {
 			r.Form = nil
 		}
-		revised := r.Revised
 		if err := s.surveyParts(ctx); err != nil {
 			return err
 		}
-		r.Revised = r.Revised || revised
 		s.noteColumns(was.Form)
 		err = s.comparePositions(ctx, was)
 	} else {
@@ -217,7 +215,7 @@ func (s *streamOpening) comparePositions(ctx context.Context, was *parts.Record)
 	}
 	err := s.compareSpots(ctx, spots, hashes, func(part int) bool { return r.Parts[part].Size == was.Parts[part].Size })
 	if !slices.Equal(start, o.Positions) {
-		r.Start, r.Follows, r.Revised = start, o.State.String(), true
+		r.Start, r.Follows = start, o.State.String()
 	}
 	return err
 }

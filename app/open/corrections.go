@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/job/inputs"
 )
 
 // ChooseCorrections returns the corrections with which a program is opened. A program that has run
@@ -56,6 +57,25 @@ func (h History) FindHost(ctx context.Context, stores Stores, p job.Program, res
 		return h.Predecessors[i].Program.Host, true, nil
 	}
 	return "", false, nil
+}
+
+// countEarlierSample returns how many examples a run of the same program from before version 0.15
+// has hashed, or 0. The clock has decided that number, and the run keeps its comparison.
+func (h History) countEarlierSample(ctx context.Context, stores Stores, p job.Program) (examples int, _ error) {
+	runs := h.Predecessors
+	if h.Resumed != "" {
+		resumed, err := h.readEarlierJob(ctx, stores, h.Resumed)
+		if err != nil {
+			return 0, err
+		}
+		runs = append(slices.Clip(runs), resumed)
+	}
+	for _, run := range runs {
+		if was := run.Program; was.Source == p.Source && was.Config == p.Config && !inputs.HasFingerprint(was.DataSample) {
+			examples = max(examples, inputs.CountSampled(was.DataSample))
+		}
+	}
+	return examples, nil
 }
 
 // listJobs returns the jobs of the runs in the directory and in the store.

@@ -59,6 +59,9 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 	if options.What.Program.Corrections, err = j.ChooseCorrections(ctx, j.Opener.Stores, w.Program, j.Resumed); err != nil {
 		return nil, err
 	}
+	if options.Sampled, err = j.countEarlierSample(ctx, j.Opener.Stores, w.Program); err != nil {
+		return nil, err
+	}
 	open, err := j.findOpenSettings(ctx, j.Opener.Stores, spec)
 	if err != nil {
 		return nil, err
@@ -119,10 +122,10 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 		w.Program.Files = project.WithImports(w.Program.Files, p.Imports)
 	}
 	w.Program.Packages, w.Program.Joint, w.Program.UsesEpochs = p.Packages(), p.Joint, p.UsesEpochs
-	w.Program.GradientVersion, w.Program.FirstEpoch = job.GradientVersion, p.FirstEpoch
+	w.Program.FirstEpoch = p.FirstEpoch
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
-		w.Program.DataSample, w.Program.StreamVersion = p.DataSample, p.StreamVersion()
+		w.Program.DataSample = p.DataSample
 		w.Program.Host = options.What.Program.Host
 		w.Program.Corrections = p.Corrections()
 	}

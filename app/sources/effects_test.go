@@ -163,8 +163,6 @@ var filledFields = []struct {
 	{"what.program.joint", towersJob, lineJob},
 	{"what.program.host", lineJob.with("what.isa=avx2"), lineJob},
 	{"what.program.uses_epochs", towersJob, lineJob},
-	{"what.program.stream_version", streamJob.with("what.program.shuffle=none what.program.config.parts=[9,0]"), streamJob},
-	{"what.program.gradient_version", lineJob, sequencesJob},
 }
 
 // TestEffects follows each field from the text of a job file through the submission to a worker's

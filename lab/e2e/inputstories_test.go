@@ -49,7 +49,7 @@ type story struct {
 	random *rand.Rand
 	Files  []*storyFile
 	Logs   bool
-	Result *storyFile // that evaluate rewrites, and the loading prints; may be nil
+	Result *storyFile // that evaluate rewrites in all jobs, and the loading prints; may be nil
 	// isCalm says that she changes nothing. Only her caches get lost.
 	isCalm bool
 
@@ -122,7 +122,7 @@ func drawStory(t *testing.T, seed int) *story {
 		s.saveFile(f.Name, "1")
 	}
 	if s.hasChance(2) {
-		s.Result = draw("")
+		s.Result = draw("best.result")
 		s.Result.Place, s.Result.HoldsTime = "beside", true
 	}
 	if len(kinds) > 1 && s.hasChance(2) {
@@ -317,9 +317,7 @@ func (s *story) submitJobs() {
 		d, s.cluster = startForPrograms(s.T, "--raft-heartbeat=200ms")
 		s.client = d.newMember("ada", "", "--role=admin")
 	}
-	if s.jobs++; s.isCalm { // a file that another job has written is an input
-		s.machines = []string{s.TempDir(), s.TempDir()}
-	}
+	s.jobs++
 	key, machine := fmt.Sprint("day", s.jobs), pickOne(s, append(s.machines, s.folder)...)
 	submit, keys := append([]string{program, "job", "submit", "job.yaml", "--key", key}, s.client.flags...), []string{key}
 	directory := machine

@@ -85,10 +85,6 @@ class Examples:
         return np.float32(1)
 
 
-def name_result(config: dict[str, Any]) -> File:
-    return {**STORY["Result"], "Name": f"best{config['shift']}.result"}
-
-
 def dataset(config: dict[str, Any]) -> Examples:
     global VALUES  # noqa: PLW0603
     import helper
@@ -99,8 +95,8 @@ def dataset(config: dict[str, Any]) -> Examples:
     if STORY["Logs"]:
         with open("loading.log", "a") as log:
             log.write("loaded\n")
-    if STORY["Result"] and os.path.exists(locate(name_result(config))):
-        print("the last result:", read(name_result(config)), file=sys.stderr)
+    if STORY["Result"] and os.path.exists(locate(STORY["Result"])):
+        print("the last result:", read(STORY["Result"]), file=sys.stderr)
     return Examples([VALUES[i] for i, f in enumerate(STORY["Files"]) if f["Reader"] == "native"])
 
 
@@ -123,7 +119,7 @@ def evaluate(params: Arrays, config: dict[str, Any]) -> dict[str, float]:
     with open("best.txt", "w") as best:
         best.write(str(params["w"]))
     if STORY["Result"]:
-        write(name_result(config), float(params["w"].sum()))
+        write(STORY["Result"], float(params["w"].sum()))
     return {"total": float(params["w"].sum())}
 
 

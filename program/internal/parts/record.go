@@ -42,8 +42,7 @@ type Record struct {
 	// Statistics says that the job trains running statistics. Only a batch shows that, and a fork
 	// without new examples has none.
 	Statistics bool `json:"statistics,omitempty"`
-	Apart      bool `json:"apart,omitempty"`   // dataset runs in a process of its own
-	Revised    bool `json:"revised,omitempty"` // see job.Program.StreamVersion
+	Apart      bool `json:"apart,omitempty"` // dataset runs in a process of its own
 }
 
 // Part is a part of a stream.

@@ -72,8 +72,7 @@ type SurveyRequest struct {
 	Sampled []int  `json:"sampled"` // parts
 	Seeds   []int  `json:"seeds"`   // for each of them; nil: its place
 	Spots   []Spot `json:"spots"`
-	Ends    bool   `json:"ends"`    // the answer must have the empty shards
-	Refills bool   `json:"refills"` // it must say whether read fills a buffer again
+	Ends    bool   `json:"ends"` // the answer must have the empty shards
 }
 
 // RecountRequest reads a part with its earlier and its present values: see data/recount.py.

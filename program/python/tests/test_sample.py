@@ -1,4 +1,4 @@
-"""The size of the data sample of examples that a program computes."""
+"""The number of examples in a data sample."""
 
 from __future__ import annotations
 
@@ -11,25 +11,31 @@ from ringleader_lane.checks import sample
 from ringleader_lane.data.dataset import IndexedData
 
 
-@pytest.mark.parametrize(("seconds", "examples"), [(1e-5, 65_536), (1e-3, 16_384), (0.1, 256)])
-def test_quick_examples_are_sampled_furthest(
-    monkeypatch: pytest.MonkeyPatch, seconds: float, examples: int
-) -> None:
-    class Computed:
-        reads = 0
+class Computed:
+    def __init__(self, size: int) -> None:
+        self.size = size
 
-        def __len__(self) -> int:
-            return 100_000
+    def __len__(self) -> int:
+        return self.size
 
-        def __getitem__(self, index: int) -> int:
-            self.reads += 1
-            return index
+    def __getitem__(self, index: int) -> int:
+        return index
 
-    data = Computed()
-    monkeypatch.setattr(sample, "time", SimpleNamespace(monotonic=lambda: data.reads * seconds))
+
+@pytest.mark.parametrize(
+    ("data", "wanted", "examples"),
+    [
+        (Computed(16_384), 0, 16_384),
+        (Computed(100_000), 0, 4096),
+        (Computed(100_000), 65_536, 65_536),  # as a run of version 0.14 has
+        (list(range(100_000)), 0, 65_536),
+        ([bytes(1 << 17)] * 2000, 0, 256),
+    ],
+)
+def test_the_data_alone_decides_the_sample(data: object, wanted: int, examples: int) -> None:
     program: Any = SimpleNamespace(
         data=IndexedData(data, lambda *_: None),
         select_batch=lambda _: None,
         functions=SimpleNamespace(has=lambda _: False),
     )
-    assert sample.sample_data(program, 1024, 0)[-1][0] == examples
+    assert sample.sample_data(program, 1024, wanted)[-1][0] == examples

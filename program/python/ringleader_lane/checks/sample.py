@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import math
-import time
 from typing import Any
 
 import numpy
@@ -18,9 +17,9 @@ from ..runtime.program import Program
 
 FIRST, GROWTH = 64, 4  # hashes cover 64 examples, 256, 1024 and so on
 MAX_EXAMPLES, MAX_BYTES = 1 << 16, 64 << 20
-MAX_SECONDS = 30.0  # keeps a data set with very slow examples from delaying each start for hours
-# Beyond this many examples that the program's code computes, a sample grows only if that is quick.
-MANY_COMPUTED, QUICK_SECONDS = 1 << 14, 5.0
+# Code may take long for an example, and the clock must not decide a sample. So only a small data
+# set of such examples is read whole. A part of a larger one would miss a single change anyway.
+MAX_COMPUTED, SOME_COMPUTED = 1 << 14, 1 << 12
 SELECTED_BYTES = 1 << 20
 
 
@@ -38,18 +37,17 @@ class CountingDigest:
 def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, str]]:
     """Returns hashes of ever more examples, spread over the data set, with their numbers.
 
-    It reads wanted examples, or, if that is 0, as many as MAX_BYTES allows. The worker makes the
+    It reads wanted examples, or, if that is 0, as many as the limits allow. The worker makes the
     sample of a stream.
     """
     if isinstance(program.data, Stream):
         return []
-    size, digest, began = len(program.data), CountingDigest(), time.monotonic()
+    size, digest = len(program.data), CountingDigest()
     stride = next(s for s in range(int(size * 0.618) + 1, 2 * size + 2) if math.gcd(s, size) == 1)
     hashes: list[tuple[int, str]] = []
     done, end = 0, min(FIRST, size)
-    is_ready = type(program.data.data) in (list, tuple, numpy.ndarray)
-    is_ready = is_ready or program.select_batch([0]) is not None
-    while done < min(wanted or MAX_EXAMPLES, size):
+    limit = min(wanted or choose_limit(program, program.data), size)
+    while done < limit:
         # Examples of tensors are selected many batches at a time, once their size is known.
         is_selected = done and program.select_batch([0]) is not None
         span = (
@@ -65,11 +63,16 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
                 add_value(digest, read_batch(program, program.data, indices[at : at + batch]))
         hashes.append((end, digest.sha.hexdigest()[:12]))
         done, end = end, min(GROWTH * end, size)
-        seconds = MAX_SECONDS if is_ready or end <= MANY_COMPUTED else QUICK_SECONDS
-        is_slow = (time.monotonic() - began) * end > seconds * done
-        if not wanted and (digest.size * end > MAX_BYTES * done or is_slow):
+        if not wanted and digest.size * end > MAX_BYTES * done:
             break
     return hashes
+
+
+def choose_limit(program: Program, data: IndexedData) -> int:
+    is_ready = type(data.data) in (list, tuple, numpy.ndarray)
+    if is_ready or program.select_batch([0]) is not None:
+        return MAX_EXAMPLES
+    return MAX_COMPUTED if len(data) <= MAX_COMPUTED else SOME_COMPUTED
 
 
 def read_batch(program: Program, data: IndexedData, indices: list[int]) -> Any:

@@ -1,4 +1,4 @@
-"""Patches that end with their block. program/DESIGN.md lists all patches."""
+"""Patches that end with their block."""
 
 from __future__ import annotations
 

@@ -90,7 +90,6 @@ class SurveyRequest(TypedDict):
     seeds: list[int] | None  # for each of them; None: its place
     spots: list[Spot] | None
     ends: bool  # the answer must have the empty shards
-    refills: bool  # the answer must say whether read fills a buffer again
 
 
 class Surveyed(TypedDict):
@@ -98,7 +97,6 @@ class Surveyed(TypedDict):
     hashes: list[int]  # of the spots; -1: the part ends before
     empty: list[int]
     form: dict[str, str]
-    refills: bool
     tables: bool  # the sampled examples have rows, in a stream without columns
 
 

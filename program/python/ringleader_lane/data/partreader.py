@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ..core.errors import ExampleError, Refused
-from ..core.fingerprint import checksum, checksum_examples
+from ..core.fingerprint import checksum_examples
 from .columns import ColumnError, ColumnReader, Columns, Form, is_table, join_columns
 from .snapshots import Snapshot, keep_example, restore_examples
 
@@ -67,11 +67,6 @@ class PartReader:
         if Snapshot in map(type, block):
             return checksum_examples(restore_examples(block), start)
         return checksum_examples(block, start, plain=True)
-
-    def refills_buffer(self, n: int) -> bool:
-        """Tells whether read changes one of its first examples after it has yielded it."""
-        hashes = [(x, checksum(x)) for x in itertools.islice(self.examples, n)]
-        return any(checksum(x) != first for x, first in hashes)
 
     def read_first(self, n: int) -> Any:
         """Returns a list of the first examples, or a dict of their columns."""

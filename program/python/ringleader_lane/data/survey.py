@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from typing import Any
 
 from ..core.errors import ExampleError, Refused
@@ -26,15 +25,11 @@ def survey_stream(stream: Stream, request: SurveyRequest) -> Surveyed:
         "hashes": [hash_spot(stream, spot) for spot in request["spots"] or ()],
         "empty": [shard for shard in shards if is_empty(stream, shard)],
         "form": stream.form,
-        "refills": False,
     }
     if not stream.options["epochs"] and len(answer["empty"]) == stream.options["shards"]:
         raise stream.refuse_empty(0)
     if stream.options["columns"] and not stream.form and not request["ends"]:
         is_empty(stream, 0)  # the sampled parts were empty, and any rows tell the form
-    if request["refills"]:
-        with contextlib.suppress(Exception):  # an error is left to the step that meets it
-            answer["refills"] = stream.open_part(0).refills_buffer(stream.options["block"] + 1)
     return answer
 
 

@@ -5,13 +5,11 @@ The objections are local: the worker is left out, and another one may train the 
 
 from __future__ import annotations
 
-import contextlib
-import hashlib
 import os
 from collections.abc import Iterable
 
 from ..core.objections import Objected, Objection
-from .accesses import MAX_SIZE, accesses, read_content
+from .accesses import accesses
 from .caches import outdate_outputs
 from .stored import stored
 
@@ -23,7 +21,6 @@ STORE_FILE = (
     "the same file, or name its folder in what.program.directory; "
     "pass a credential through how.secrets"
 )
-STANDS_FOR = "user.ringleader.stands-for"  # an extended attribute: see label_made
 
 pending: dict[str, Objection] = {}  # by name
 # The names of the files that differ, but that the job writes. The worker judges them by the rest of
@@ -67,31 +64,9 @@ def object_to_file(recorded: str, reason: str, is_output: bool = False) -> None:
 
 def object_to_content(live: str, is_output: bool = False) -> None:
     """Compares a file that the job has not stored."""
-    if stored.has_other_hash(live) and not has_label(live):
+    if stored.has_other_hash(live):
         reason = "the program finds other content here than at its submission"
         object_to_file(stored.recorded[live], reason, is_output)
-
-
-def describe_pair(live: str) -> bytes:
-    """Returns the submitter's hash of a file, and this machine's."""
-    own = hashlib.sha256(read_content(live, MAX_SIZE) or b"").hexdigest()
-    return f"{stored.compared[stored.recorded[live]]} {own}".encode()
-
-
-def label_made(live: str) -> None:
-    """Lets the next job read a cache that this one has made in the place of the submitter's.
-
-    That job writes neither of the two, and its store knows nothing of this one.
-    """
-    with contextlib.suppress(OSError):
-        if os.path.getsize(live) <= MAX_SIZE and stored.has_other_hash(live):
-            os.setxattr(live, STANDS_FOR, describe_pair(live))
-
-
-def has_label(live: str) -> bool:
-    with contextlib.suppress(OSError), stored.patches.suspend_patches():
-        return os.getxattr(live, STANDS_FOR) == describe_pair(live)
-    return False
 
 
 def compare_late_import(live: str) -> None:
@@ -117,16 +92,10 @@ def compare_unstored(imported: Iterable[str]) -> None:
                     object_to_content(live, live in outputs)
             if used.isdisjoint(lives) and is_missed(recorded, lives, is_built):
                 reason = "the program had this file at its submission, and lacks it here"
-                if recorded in stored.index.get(
-                    "made", ()
-                ):  # so this loading has failed to make it
+                if recorded in stored.index.get("made", ()):  # this loading has failed to make it
                     object_to(stored.name_objection(recorded), reason, STORE_FILE)
                 else:
                     object_to_file(recorded, reason)
-        if not pending and not stored.named and not rewritten:  # else the inputs may have differed
-            for live in outputs:
-                if stored.recorded.get(live) in stored.index.get("made", ()):
-                    label_made(live)
     raise_objections()
 
 

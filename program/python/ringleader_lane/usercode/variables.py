@@ -17,7 +17,7 @@ from .stored import stored
 
 INHERITED = dict(os.environ)  # before the program has set any
 JOB_ID = "RINGLEADER_JOB_ID"  # only a worker's loader has this variable
-# Each machine, login, allocation or tracker has its own values for these.
+# Each machine, login, allocation or tracker has its own values for these, or they say what to log.
 OF_SESSION = re.compile(
     r"(SLURMD?|SRUN|SBATCH|PBS|LSB|LSF|SGE|_?CONDOR|KUBERNETES|K8S|POD|NOMAD|RAY|ECS"
     r"|_?CONDA|MAMBA|VIRTUAL_ENV|PYENV|UV|PIP|SSH|TMUX|TERM|XDG|LC|LD|DBUS|LMOD|GITHUB|CI|RUNNER"
@@ -27,6 +27,7 @@ OF_SESSION = re.compile(
     r"|USER|USERNAME|LOGNAME|HOME|HF_HOME|SHELL|SHLVL|HOST|HOSTNAME|NODE_NAME|PATH|PWD|OLDPWD|_|TZ"
     r"|TMPDIR|TMP|LANG|LANGUAGE|COLORTERM|NO_COLOR|COLUMNS|LINES|(WAYLAND_)?DISPLAY|STY|NSLOTS"
     r"|JOB_ID|INVOCATION_ID|MASTER_(ADDR|PORT)|(LOCAL_|NODE_|GROUP_)?RANK|(LOCAL_)?WORLD_SIZE"
+    r"|(\w+_)?(LOG_?LEVEL|LOG_FORMAT|VERBOSE|VERBOSITY|NUM_THREADS)|(TQDM|LOGURU)_\w+"
 )
 reads = collections.Counter[str]()
 unchanged: set[str] = set()  # those that it has read before it has set them, as from a .env
