@@ -63,6 +63,7 @@ const (
 	HookCheckpoint Kind = "hook-checkpoint"
 	SummedTotal    Kind = "summed-total"
 	GatheredCopies Kind = "gathered-copies"
+	OneProcess     Kind = "one-process:NAME"
 	UnmergedMetric Kind = "metric:NAME"
 	LostOutputs    Kind = "lost-outputs"
 )
@@ -110,7 +111,7 @@ var kinds = []Kind{
 
 	MeanLoss, UnusedOptimizer, OutsideParameter, SeparatedView, RoundedGradient, GatheredLoss, SplitBatch,
 	GradientHook, SchedulerStep, CarriedValue, AccumulatedBuffer, LoaderSplit, LostCheckpoints, OuterAutocast,
-	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, GatheredCopies, UnmergedMetric, LostOutputs,
+	EarlyChange, HookStructure, HookCheckpoint, SummedTotal, GatheredCopies, OneProcess, UnmergedMetric, LostOutputs,
 
 	LateImpressions, EarlyActions, FewUsers, VanishedLabel, SeenLabels, LeakingFeature, TrainedDays, CorrectedLog, UnrecordedErasure,
 }

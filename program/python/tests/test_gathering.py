@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import textwrap
-from pathlib import Path
 
 import pytest
 import test_huggingface as hf
@@ -20,11 +19,6 @@ LOADED = hf.transformers.LlamaForCausalLM, hf.transformers.Trainer
 
 TWO = {"nproc": 2, "size": 4}
 DIFFERS, UNMEASURED = "trains a different loss", "asks torch.distributed in program.py"
-
-
-@pytest.fixture(autouse=True)
-def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
 
 
 def write_trainer(statements: str) -> str:

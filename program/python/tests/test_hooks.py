@@ -17,7 +17,6 @@ import logging
 import os
 import random
 from collections.abc import Callable, Iterator
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
@@ -291,8 +290,7 @@ def list_rows(family: str) -> Iterator[tuple[str, str, str]]:
 
 
 @pytest.fixture(autouse=True)
-def work_quietly(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.chdir(tmp_path)
+def work_quietly(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setattr(gc, "collect", lambda *_: 0)  # each train() would, for a quarter second
     logging.disable(logging.WARNING)
     yield

@@ -140,10 +140,9 @@ parts["optimizers"] = sgd, torch.optim.lr_scheduler.StepLR(sgd, 2, 0.5)""",
 
 
 @pytest.fixture(autouse=True)
-def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A Trainer makes its output_dir, and collects garbage for a quarter second."""
+def collect_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A Trainer collects garbage for a quarter second."""
     monkeypatch.setattr(gc, "collect", lambda *_: 0)
-    monkeypatch.chdir(tmp_path)
 
 
 @pytest.mark.parametrize("name", HONOURED)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import re
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,11 +16,6 @@ ONE = {"shards": 1, "size": 8, "nproc": 1}
 ACCUMULATED = {"shards": 2, "size": 4, "nproc": 1}
 CUT = {"shards": 2, "size": 4}
 TWO = {"shards": 2, "size": 8, "nproc": 2}
-
-
-@pytest.fixture(autouse=True)
-def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
 
 
 def write_step(setup: str, factor: str) -> str:

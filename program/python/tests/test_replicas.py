@@ -19,11 +19,6 @@ pytestmark = pytest.mark.filterwarnings("ignore")
 TWO = {"shards": 2, "size": 4, "nproc": 2, "corrections": "world_size real_processes"}
 
 
-@pytest.fixture(autouse=True)
-def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
-
-
 CALLS = """
 import json, torch
 def call_all(call, op):
@@ -106,6 +101,8 @@ GATHER = "torch.distributed.all_gather([x] * self.size, x)"
         ("on_validation_epoch_end", "torch.distributed.broadcast(x, 0)", ""),
         ("on_train_epoch_end", f"torch.distributed.is_initialized() and {GATHER}", ""),
         ("on_validation_epoch_end", "assert os.environ['WORLD_SIZE'] == '2'", ""),
+        ("on_validation_epoch_end", "assert os.getenv('WORLD_SIZE', '1') == '2'", ""),
+        ("on_validation_epoch_end", "assert self.trainer.device_ids == [0, 1]", ""),
         ("on_train_epoch_end", "assert self.trainer.device_ids == [0, 1]", ""),
     ],
 )

@@ -9,7 +9,7 @@ import pytest
 from test_lightning import BASE
 from trainerjobs import inspect_source
 
-from ringleader_lane.core.corrections import SETUP_SEED
+from ringleader_lane.core.corrections import REAL_PROCESSES, SETUP_SEED
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
@@ -19,11 +19,6 @@ DRAWS = {
     "random": "random.random()",
     "undone": "draw_apart()",
 }
-
-
-@pytest.fixture(autouse=True)
-def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
 
 
 def inspect_setup(draw: str, corrections: str, nproc: int = 2) -> tuple[bool, Any]:
@@ -48,7 +43,7 @@ def test_setup_draws_from_the_seed_unless_the_run_began_without_that(draw: str) 
     for corrections in SETUP_SEED, "":
         is_first, answer = inspect_setup(draw, corrections)
         assert is_first == bool(corrections)
-        assert answer["relevant"] == SETUP_SEED
+        assert answer["relevant"].split() == [REAL_PROCESSES, SETUP_SEED]
 
 
 def test_a_single_process_keeps_its_generators() -> None:
@@ -59,5 +54,5 @@ def test_a_single_process_keeps_its_generators() -> None:
 
 def test_a_setup_without_draws_needs_no_correction() -> None:
     now, before = (inspect_setup("0", corrections)[1] for corrections in (SETUP_SEED, ""))
-    assert not now["relevant"]
+    assert now["relevant"] == REAL_PROCESSES
     assert (now["fingerprint"], now["gradient"]) == (before["fingerprint"], before["gradient"])

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 import test_huggingface as hf
 from test_gathering import TWO, write_trainer
 from test_lightning import BASE
-from trainerjobs import Run, list_notes
+from trainerjobs import Run, inspect_source, list_notes
 
 from ringleader_lane.usercode.world import World
 
@@ -16,11 +14,6 @@ pytestmark = pytest.mark.filterwarnings("ignore")
 
 KIND = "reads the class of trainer.strategy"
 RANK = "reads its rank in program.py line"
-
-
-@pytest.fixture(autouse=True)
-def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -37,6 +30,37 @@ def test_asking_for_a_parallel_strategy_warns(kind: str, statement: str, warns: 
         if isinstance(self.trainer.strategy, L.strategies.{kind}):
             {statement}"""
     assert (KIND in list_notes(BASE + rest, nproc=2, size=8)) == warns
+
+
+def test_a_new_run_objects_to_a_test_for_ddp() -> None:
+    rest = """
+    def setup(self, stage):
+        assert isinstance(self.trainer.strategy, L.strategies.ParallelStrategy)
+        isinstance(self.trainer.strategy, L.strategies.DDPStrategy)"""
+    found = inspect_source(BASE + rest, nproc=2, size=8, corrections="real_processes")
+    assert [objection["name"] for objection in found["objections"]] == ["one-process:DDPStrategy"]
+
+
+@pytest.mark.parametrize("gathers", [False, True])
+def test_a_trainer_gives_the_number_of_processes_also_in_an_evaluation(gathers: bool) -> None:
+    source = f"""{hf.BASE}{hf.CLASSIFIER}
+arguments.update(per_device_train_batch_size=4, eval_strategy="epoch")
+class Trainer(Trainer):
+    def create_optimizer(self, *arguments):
+        assert self.args.parallel_mode.value == "distributed"
+        loader = self.get_train_dataloader()
+        assert len(loader) == len(list(loader)) == -(-len(self.train_dataset) // 8)
+        return super().create_optimizer(*arguments)
+    def evaluation_loop(self, loader, *arguments, **keywords):
+        assert self.args.world_size == self.accelerator.num_processes == 2
+        assert len(self.callback_handler.train_dataloader) == -(-len(self.train_dataset) // 8)
+        assert len(loader) == -(-len(self.eval_dataset) // self.args.eval_batch_size)
+        if {gathers}:
+            self.accelerator.reduce(torch.ones(()))
+        return super().evaluation_loop(loader, *arguments, **keywords)"""
+    notes = Run(source, **TWO, corrections="world_size real_processes").notes
+    assert ("one-process:reduce" in notes) == gathers
+    assert "that of one process" not in notes
 
 
 def write_setup(statements: str) -> str:

@@ -2,7 +2,8 @@
 
 import pytest
 
-from ringleader_lane.usercode.world import World, take_notes
+from ringleader_lane.usercode.world import World
+from ringleader_lane.usercode.worldnotes import take_notes
 
 torch = pytest.importorskip("torch")
 lazy_cuda = pytest.importorskip("ringleader_lane.torch.lazy_cuda")

@@ -142,7 +142,7 @@ class Interception:
                 if not given or trainer.state.fn:
                     return plain(trainer)
                 size, nodes = self.nproc or count_devices(given[0]), given[0].get("num_nodes", 1)
-                if size == nodes == 1 or not find_caller().sees_processes():
+                if size == nodes == 1 or find_caller().is_library():
                     return plain(trainer)
                 return dict(zip(SIZES, (size, nodes, size // nodes or 1), strict=True))[name]
 

@@ -54,7 +54,7 @@ from ..runtime.program import Program, read_sequences
 from ..state.keeper import Keeper, read_state
 from ..trainers.attributes import written
 from ..usercode.stored import stored
-from ..usercode.world import tell_questions
+from ..usercode.worldnotes import tell_questions
 from ..usercode.writes import watch_writes
 from .offload import Offloading
 

@@ -17,9 +17,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ..core.corrections import REAL_PROCESSES, WORLD_SIZE, needs_correction
-from ..core.errors import list_some
 from ..core.libraries import LIGHTNING
-from ..core.messages import SiteNote
 from ..core.objections import add_objection
 from ..core.patching import identify, rebind_functions, replace_attributes
 from ..core.signatures import read_signature
@@ -29,7 +27,7 @@ from .ownership import (
     RELAYS,
     SUPPLIERS,
     SourceLine,
-    find_caller,
+    find_caller_of,
     find_calling_line,
     find_site,
     is_installed,
@@ -41,8 +39,6 @@ from .variables import list_named
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
-
-    from ..core.functions import Functions
 
 # Modules, their classes, and the property that has the number.
 PROPERTIES = {
@@ -78,6 +74,7 @@ LATER = (
     "Trainer.device_ids",
     "Trainer.distributed_sampler_kwargs",
     "Trainer.get_total_train_batch_size",
+    "TrainingArguments.parallel_mode",
 )
 # Modules of Lightning, and their classes of which DDP's strategy is an instance, unlike a job's.
 PARALLEL = ("strategies.parallel", "ParallelStrategy"), ("strategies.ddp", "DDPStrategy")
@@ -101,6 +98,7 @@ COLLECTIVES = ("gather", "gather_object", "reduce", "broadcast", "broadcast_obje
 class World:
     size: ClassVar[int] = 0  # 0: the user's code gets what the library says
     hidden: ClassVar[int] = 0  # the size while a validation hides it
+    has_validation_asked: ClassVar[bool] = False  # and has got that size
     is_in_hook: ClassVar[bool] = False  # between two steps
     examples: ClassVar[int] = 0  # of a step
     has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
@@ -121,13 +119,17 @@ def patch_property(kind: type, name: str) -> None:
     plain = vars(kind)[name].fget
 
     def read(owner: object) -> object:
-        return World.size if World.size > 1 and find_caller().sees_processes() else plain(owner)
+        if World.size > 1 or World.hidden > 1:
+            line = find_calling_line()
+            if not line.origin.is_library() and (World.size or answers_size(line)):
+                return World.size or World.hidden
+        return plain(owner)
 
     setattr(kind, name, property(read))
 
 
 def find_compile_test() -> Callable[[], bool]:
-    """torch.compile cannot trace find_caller."""
+    """torch.compile cannot trace find_calling_line."""
     return getattr(sys.modules.get("torch.compiler"), "is_compiling", lambda: False)
 
 
@@ -155,9 +157,8 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
             # Sentence Transformers, for example, reads the mode for every script.
             is_right = name == "parallel_mode" and line.origin.package in SUPPLIERS
             with contextlib.suppress(AttributeError):
-                is_right |= name in SIZES and World.size in (0, plain(*arguments))
-            is_answered = what and name not in ("parallel_mode", "__len__")
-            if not is_right and is_answered and answers_size(line, is_later=what in LATER):
+                is_right |= name in SIZES and count_processes() in (0, plain(*arguments))
+            if not is_right and what and answers_size(line, is_later=what in LATER):
                 return express_size(name, plain, *arguments, **keywords)
             if not is_right:
                 record_read(line, what)
@@ -166,32 +167,41 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
     setattr(kind, name, found.getter(call) if isinstance(found, property) else call)
 
 
+def count_processes() -> int:
+    """A run without the correction validates as if it had one process."""
+    is_shown = World.hidden > 1 and needs_correction(REAL_PROCESSES)
+    return World.hidden if is_shown else World.size
+
+
 def answers_size(line: SourceLine, is_later: bool = False) -> bool:
     """Tells whether a line gets the number of processes where its library would say 1.
 
     The public packages that supply models and trackers stay alone, since they would go on to use a
     group.
     """
-    if World.size < 2 or World.has_group or line.origin.package in SUPPLIERS:
+    if count_processes() < 2 or World.has_group or line.origin.package in SUPPLIERS:
         return False
     was_answered = needs_correction(WORLD_SIZE) and not is_later
     if not needs_correction(REAL_PROCESSES) and not was_answered:
         return False
-    World.remembered = World.size
+    World.remembered, World.has_validation_asked = count_processes(), World.hidden > 1
     return True
 
 
 def express_size(name: str, plain: Callable[..., Any], *arguments: Any, **keywords: Any) -> object:
     """Returns what an attribute of SINGLE is in the first of several processes."""
+    size = World.remembered
     if name == "parallel_devices":
-        return [arguments[0].root_device] * World.size
+        return [arguments[0].root_device] * size
     if name == "device_ids":
-        return list(range(World.size))
+        return list(range(size))
     if name == "distributed_sampler_kwargs":
-        return {"num_replicas": World.size, "rank": 0}
+        return {"num_replicas": size, "rank": 0}
     if name == "get_total_train_batch_size":
-        return plain(*arguments, **keywords) * World.size
-    return World.size
+        return plain(*arguments, **keywords) * size
+    if name == "parallel_mode":
+        return type(plain(*arguments)).DISTRIBUTED
+    return size
 
 
 def record_read(line: SourceLine, what: str = "") -> None:
@@ -227,7 +237,12 @@ class WatchedStrategy(abc.ABCMeta):
                 return False
             if cls.__name__ == "ParallelStrategy" and answers_size(line):
                 return True
-            record_read(line, "the class of trainer.strategy")
+            if cls.__name__ == "DDPStrategy" and answers_size(line, is_later=True):
+                reason = f"trainer finds no DDPStrategy in {line.describe()}, unlike under torchrun"
+                remedy = "test for ParallelStrategy, or read trainer.world_size"
+                add_objection("one-process:DDPStrategy", "trainer", reason, remedy)
+            else:
+                record_read(line, "the class of trainer.strategy")
         return is_instance
 
 
@@ -321,12 +336,34 @@ def watch_collectives(module: ModuleType) -> None:
                 # Outside of a step, all processes of a job have the first one's value anyway.
                 is_named = not origin.is_library() and not name.startswith("broadcast")
                 World.sites[site.stack] = origin.describe() if is_named else ""
+                if is_named and World.has_validation_asked and origin.package not in SUPPLIERS:
+                    reason = (
+                        f"trainer gets the number of processes in a validation, and then only one "
+                        f"process's values from Accelerate in {site.line.describe()}"
+                    )
+                    remedy = "leave the number out there, since a validation has all examples"
+                    add_objection(f"one-process:{name}", "trainer", reason, remedy)
             return plain(*arguments, **keywords)
 
         return call
 
     functions = {name: getattr(module, name) for name in COLLECTIVES}
     rebind_functions({identify(plain): watch(plain, name) for name, plain in functions.items()})
+
+
+@functools.cache
+def share_training_loaders(kind: type[Accelerator]) -> None:
+    """Gives the first process's batches to user code that calls get_train_dataloader."""
+    plain = kind.prepare_data_loader
+
+    @functools.wraps(plain)
+    def prepare(accelerator: Accelerator, *arguments: Any, **keywords: Any) -> object:
+        line = find_caller_of("get_train_dataloader")
+        is_shared = line and not line.origin.is_library() and answers_size(line, is_later=True)
+        with tell_library(accelerator, World.remembered if is_shared else 1):
+            return plain(accelerator, *arguments, **keywords)
+
+    kind.prepare_data_loader = prepare
 
 
 def patch_libraries(_: object = None) -> None:
@@ -350,9 +387,8 @@ def patch_libraries(_: object = None) -> None:
         if type(found) is abc.ABCMeta:
             found.__class__ = WatchedStrategy
     watch_variables()
-    if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
-        loader = sys.modules["accelerate.data_loader"].DataLoaderShard
-        watch_calls(loader, "__len__", "the length of a Trainer's DataLoader")
+    if found := getattr(sys.modules.get("accelerate.accelerator"), "Accelerator", None):
+        share_training_loaders(found)
         watch_collectives(sys.modules[OPERATIONS])
     if groups := getattr(sys.modules.get(C10D), "_World", None):
         watch_group(groups)
@@ -362,7 +398,8 @@ def patch_libraries(_: object = None) -> None:
 
 def hide_world() -> contextlib.AbstractContextManager[None]:
     """Surrounds a validation, which is one process with all data."""
-    return replace_attributes(World, size=0, hidden=World.size or World.hidden, sites={})
+    size = World.size or World.hidden
+    return replace_attributes(World, size=0, hidden=size, sites={}, has_validation_asked=False)
 
 
 def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractContextManager[None]:
@@ -403,7 +440,7 @@ def watch_variables() -> None:
             is_missing(environment, name) and caller.f_code.co_name != "pop" and answers_size(line)
         ):
             World.has_answered = True
-            return str(World.size)
+            return str(World.remembered)
         elif is_needed:
             return str(size)
         else:
@@ -423,77 +460,3 @@ def watch_variables() -> None:
         return iter(names)
 
     kind.__getitem__, kind.__iter__ = read, list_names
-
-
-def explain_site(file: str, processes: int) -> str:
-    return (
-        f"trainer asks torch.distributed in {file}, and finds one process, not {processes}; a loss "
-        "that gathers negatives sees only its own batch; for that, want a program with joint_loss"
-    )
-
-
-def explain_read(what: str, processes: int) -> str:
-    note = (
-        f"trainer reads {what}, which is that of one process, and not of {processes}; want "
-        "TrainingArguments.world_size, or Lightning's trainer.world_size"
-    )
-    if what not in VARIABLE_READS:
-        return note
-    return (
-        f"{note}. A step has {World.examples} examples, which is {processes} times torchrun's "
-        "batch if the script divides its batch size or its accumulation by that variable; to get "
-        f"torchrun's batch, divide by one of those attributes, or by {processes}"
-    )
-
-
-def explain_batch(processes: int) -> str:
-    """Returns the note about the batch of a job that is only derived, or ""."""
-    reads = World.asked & VARIABLE_READS
-    return explain_read(max(reads), processes) if reads and processes > 1 else ""
-
-
-def take_setup_notes(processes: int) -> list[str]:
-    """Is take_notes at the end of the loading. The preflight can measure only a step's sites."""
-    if World.size > 1:
-        needs_correction(REAL_PROCESSES)  # a hook may be the first to ask, in any step
-    # While PEFT builds its layers, it asks only to share them for tensor parallelism.
-    World.sites = {s: file for s, file in World.sites.items() if not file.startswith("peft/")}
-    notes = take_notes(processes)
-    World.sites = {}
-    return notes
-
-
-def take_sites(processes: int) -> list[SiteNote]:
-    """Hands the sites so far to the preflight, so that take_notes leaves them out."""
-    sites: list[SiteNote] = []
-    for stack, file in World.sites.items() if processes > 1 else ():
-        note = explain_site(file, processes) if file else ""
-        sites.append({"stack": stack, "note": "" if note in World.told else note})
-    World.settled.update(World.sites)
-    return sites
-
-
-def take_notes(processes: int) -> list[str]:
-    """Returns those that this process has not told yet."""
-    notes = [explain_read(what, processes) for what in sorted(World.asked)]
-    files = {file for stack, file in World.sites.items() if file and stack not in World.settled}
-    notes += [explain_site(file, processes) for file in sorted(files)]
-    if ranks := sorted(World.ranks - World.told):
-        World.told.update(ranks)
-        notes.append(
-            f"trainer reads its rank in {list_some(ranks)}, and that is 0 for all {processes} "
-            "processes; a seed, a loss or a choice of data that depends on it differs from "
-            "torchrun's, unlike a DistributedSampler"
-        )
-    new = [text for text in World.notes + notes * (processes > 1) if text not in World.told]
-    World.told.update(new)
-    return new
-
-
-@contextlib.contextmanager
-def tell_questions(functions: Functions) -> Iterator[None]:
-    """Surrounds shards. The preflight misses a question that first comes after a warm-up."""
-    yield
-    if World.asked or World.ranks or World.sites or World.notes:
-        for text in take_notes(World.size):
-            functions.tell_note(text)

@@ -21,7 +21,7 @@ class Folder:
 
 
 def hide_folder(text: str) -> str:
-    if Folder.is_temporary and Folder.logs:  # version 0.13 has one folder, and the same state
+    if Folder.is_temporary and Folder.logs:  # stored states have one mark for both folders
         text = text.replace(Folder.logs, MARK)
     return text.replace(Folder.path, MARK) if Folder.path else text
 

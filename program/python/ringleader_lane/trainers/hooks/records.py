@@ -1,4 +1,4 @@
-"""The records that shards, updates and adapters exchange. Version 0.13 reads the same keys."""
+"""The records that shards, updates and adapters exchange. Earlier versions read the same keys."""
 
 from __future__ import annotations
 
