@@ -2,6 +2,7 @@ package recommend
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -149,11 +150,29 @@ func (s *armSet) makeDesign() (*experiment.Design, error) {
 	if s.Experiment == "" {
 		return nil, nil
 	}
-	var names []string
+	var names, policies []string
 	for _, a := range s.Arms {
 		names = append(names, a.Name)
+		policies = append(policies, a.Name+": "+a.describePolicy())
 	}
-	return experiment.NewDesign(s.Experiment, names, s.shares)
+	design, err := experiment.NewDesign(s.Experiment, names, s.shares)
+	if err != nil {
+		return nil, err
+	}
+	design.Policies = strings.Join(policies, "; ")
+	return design, nil
+}
+
+// describePolicy does not name the ranker, which may be retrained during an experiment.
+func (a *arm) describePolicy() string {
+	text := "no ranker"
+	if a.Ranker != "" {
+		text = "ranked by " + cmp.Or(a.RankBy, "the first label")
+	}
+	if a.Explore > 0 {
+		text += fmt.Sprintf(", explore %g", a.Explore)
+	}
+	return text
 }
 
 // makePolicies needs a data set with ranking requests if any arm has a ranker.

@@ -144,6 +144,9 @@ func TestRollout(t *testing.T) {
 	if report.Shares != "old=50,new=50" || old.Sum != sums["old"] || winner.Sum != sums["new"] || math.Abs(winner.Lift.Estimate-1) > 1e-9 {
 		t.Errorf("with %s, the arms have %+v and %+v; want the sums %v", report.Shares, old, winner, sums)
 	}
+	if want := "old: no ranker; new: no ranker, explore 1"; report.Policies != want {
+		t.Errorf("the policies are %q; want %q", report.Policies, want)
+	}
 	var text strings.Builder
 	noError(t, report.Print(&text))
 	noError(t, report.HTML(&text))

@@ -80,6 +80,38 @@ func (tr traffic) judgeArm(period map[*served.Page][]string, arm string, endMS i
 	return want
 }
 
+// A change of policy must give the same counts as a change of shares at that moment. Pages without
+// policies, as 0.14 logs them, belong to the first ones.
+func TestPoliciesEndAPeriod(t *testing.T) {
+	slowtest.Mark(t)
+	endMS := startOfShopDay(firstServedDay + servedDays)
+	count := func(change func(k int, p *served.Page)) *served.ExperimentCounts {
+		tr := drawTraffic(3)
+		tr.own, tr.hasOneServer = nil, true
+		for _, p := range tr.pages {
+			if k, _ := strconv.Atoi(p.Request[1:]); p.Shares != "" {
+				change(k, p)
+			}
+		}
+		return countExperiment(t, tr, endMS)
+	}
+	want := count(func(k int, p *served.Page) {
+		if k < 100 {
+			p.Shares = "a=90,b=10"
+		}
+	})
+	got := count(func(k int, p *served.Page) {
+		if k >= 100 {
+			p.Policies = "second"
+		} else if k >= 50 {
+			p.Policies = "first"
+		}
+	})
+	if !reflect.DeepEqual(got.Arms, want.Arms) || got.Policies != "second" || len(got.OtherPeriods) != 1 {
+		t.Errorf("%+v; want the counts of %+v", got, want)
+	}
+}
+
 func TestCountExperiment(t *testing.T) {
 	slowtest.Mark(t)
 	tr, endMS := drawTraffic(3), startOfShopDay(firstServedDay+servedDays)

@@ -1,21 +1,22 @@
 package served
 
-// Period is a time in which all servers of an experiment had the same shares.
+// Period is a time in which all servers of an experiment had the same shares and policies.
 type Period struct {
-	Shares string `json:"shares"`  // see Page
-	FromMS int64  `json:"from_ms"` // times of the first and the last page
-	LastMS int64  `json:"last_ms"`
+	Shares   string `json:"shares"`   // see Page
+	Policies string `json:"policies"` // empty in logs from before 0.15
+	FromMS   int64  `json:"from_ms"`  // times of the first and the last page
+	LastMS   int64  `json:"last_ms"`
 }
 
 // ExperimentCounts is what a log says about a period of an experiment.
 type ExperimentCounts struct {
 	Experiment string
 	Period
-	// The period is the longest of the stretches that have its shares. The others have
-	// InterruptedPages.
+	// The period is the longest of the stretches that have its shares and policies. The others
+	// have InterruptedPages.
 	Pages, InterruptedPages, Stretches int64
 
-	OtherPeriods []Period // the longest stretch of all other shares
+	OtherPeriods []Period // the longest stretch of all other shares or policies
 	EndMS        int64    // windows have closed up to this time
 	Arms         map[string]*ArmCounts
 	// StrayActions estimates for each window the actions that users have posted after a login

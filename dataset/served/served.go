@@ -45,6 +45,7 @@ type Page struct {
 	// Experiment and Shares are the server's settings. Shares is empty if the request has named its
 	// arm, or has no user, since chance has then not chosen the arm.
 	Experiment, Shares, Arm string
+	Policies                string // of all arms; empty if Shares is
 	Model, Ranker           string // digests of the states; empty without such a model
 
 	// FailedRequests counts the assigned requests of this arm that the server has accepted, and

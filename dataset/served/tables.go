@@ -130,6 +130,7 @@ func encodePages(pages []*Page) ([]byte, error) {
 		table.DoubleField("probability", func(i int) float64 { return page(i).findPlacing(placeOf[i]).Probability }),
 		table.OptionalTextField("experiment", func(i int) string { return page(i).Experiment }),
 		table.OptionalTextField("shares", func(i int) string { return page(i).Shares }),
+		table.OptionalTextField("policies", func(i int) string { return page(i).Policies }),
 		table.OptionalTextField("arm", func(i int) string { return page(i).Arm }),
 		table.OptionalTextField("model", func(i int) string { return page(i).Model }),
 		table.OptionalTextField("ranker", func(i int) string { return page(i).Ranker }),

@@ -19,6 +19,9 @@ import (
 type Design struct {
 	Name string
 	Arms []Arm // the first one is the control
+	// Policies describes how the arms make their pages. Like other shares, another text begins a
+	// new period of the experiment.
+	Policies string
 }
 
 // Arm is a group of users.

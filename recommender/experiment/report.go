@@ -168,7 +168,7 @@ func findMixedShares(c *served.ExperimentCounts) []objection.Objection {
 		return nil
 	}
 	return []objection.Objection{objection.UnequalShares.Object(
-		fmt.Sprintf("answers with other shares interrupt those with %s %d times, so users have changed their arm from server to server", c.Shares, c.Stretches-1),
+		fmt.Sprintf("answers with other shares or policies interrupt those with %s %d times, so users have changed their arm from server to server", c.Shares, c.Stretches-1),
 		"give all servers the same arms and shares, and choose the time since then with --from")}
 }
 

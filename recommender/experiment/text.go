@@ -70,7 +70,11 @@ func (r *Report) ListNotes() (notes []string) {
 		}
 	}
 	for _, p := range r.OtherPeriods {
-		add("The period with the shares %s, from %s to %s UTC, is left out.", p.Shares, formatTime(p.FromMS), formatTime(p.LastMS))
+		settings := "the shares " + p.Shares
+		if p.Policies != r.Policies {
+			settings += " and other policies (" + p.Policies + ")"
+		}
+		add("The period with %s, from %s to %s UTC, is left out.", settings, formatTime(p.FromMS), formatTime(p.LastMS))
 	}
 	if r.InterruptedPages > 0 {
 		add("Pages with the same shares, but before or after a change of them, are left out: %d.", r.InterruptedPages)

@@ -24,7 +24,7 @@ per assigned user and the rate per impression, and their lifts over the control 
 intervals over users. Only actions that were posted to the servers count, and only pages
 whose window has closed.
 
-The report covers one period of constant shares, the newest one. It leaves out requests
+The report covers the newest period of constant shares and policies. It leaves out requests
 without a user or with a named arm. The command objects if the arms' users do not match
 their shares, if one arm's requests fail more often, if the servers have dropped much of
 their log, or if logins or wrong clocks separate actions from their pages.`,

@@ -48,7 +48,7 @@ func CountExperiment(ctx context.Context, o ExperimentOptions) (_ *served.Experi
 		return nil, err
 	}
 	for _, step := range []func(context.Context) error{
-		c.readRows, c.chooseExperiment, c.choosePeriod, c.findEnd, c.countLeftOut, c.countPages, c.countUsers,
+		c.readRows, c.chooseExperiment, c.fillPolicies, c.choosePeriod, c.findEnd, c.countLeftOut, c.countPages, c.countUsers,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -100,18 +100,25 @@ func (c *experimentCounter) assignedSQL() string {
 	return fmt.Sprintf("a.experiment = %s AND a.shares IS NOT NULL AND NOT a.is_repeat AND a.t >= %d", duck.QuoteText(c.Experiment), c.o.FromMS)
 }
 
-// choosePeriod takes the newest usable shares, and their longest stretch of answers without one of
-// other shares. While servers are restarted one by one, there are many short stretches.
+// fillPolicies gives the answers of servers from before 0.15 the experiment's first logged
+// policies, so that an upgrade does not end its period.
+func (c *experimentCounter) fillPolicies(ctx context.Context) error {
+	first := "SELECT arg_min(policies, received_us) FROM answers a WHERE " + c.assignedSQL()
+	return c.db.Exec(ctx, "UPDATE answers SET policies = coalesce(("+first+"), '') WHERE policies IS NULL")
+}
+
+// choosePeriod takes the newest usable shares and policies, and their longest stretch of answers
+// without one of others. While servers are restarted one by one, there are many short stretches.
 func (c *experimentCounter) choosePeriod(ctx context.Context) error {
 	var row served.Period
 	var pages, allPages, stretches, firstUS, lastUS int64
-	query := `SELECT shares, min(t), max(t), count(*), CAST(sum(count(*)) OVER same AS BIGINT), count(*) OVER same, min(received_us), max(received_us)
-		FROM (SELECT *, row_number() OVER (ORDER BY received_us, file, sequence) - row_number() OVER (PARTITION BY shares ORDER BY received_us, file, sequence) AS stretch
+	query := `SELECT shares, policies, min(t), max(t), count(*), CAST(sum(count(*)) OVER same AS BIGINT), count(*) OVER same, min(received_us), max(received_us)
+		FROM (SELECT *, row_number() OVER (ORDER BY received_us, file, sequence) - row_number() OVER (PARTITION BY shares, policies ORDER BY received_us, file, sequence) AS stretch
 			FROM answers a WHERE ` + c.assignedSQL() + `)
-		GROUP BY shares, stretch WINDOW same AS (PARTITION BY shares)
-		QUALIFY row_number() OVER (PARTITION BY shares ORDER BY count(*) DESC, max(received_us) DESC) = 1
-		ORDER BY max(max(received_us)) OVER (PARTITION BY shares) DESC`
-	err := c.db.QueryRows(ctx, query, []any{&row.Shares, &row.FromMS, &row.LastMS, &pages, &allPages, &stretches, &firstUS, &lastUS}, func() error {
+		GROUP BY shares, policies, stretch WINDOW same AS (PARTITION BY shares, policies)
+		QUALIFY row_number() OVER (PARTITION BY shares, policies ORDER BY count(*) DESC, max(received_us) DESC) = 1
+		ORDER BY max(max(received_us)) OVER (PARTITION BY shares, policies) DESC`
+	err := c.db.QueryRows(ctx, query, []any{&row.Shares, &row.Policies, &row.FromMS, &row.LastMS, &pages, &allPages, &stretches, &firstUS, &lastUS}, func() error {
 		if c.Shares != "" || !c.o.IsUsable(row) {
 			c.OtherPeriods = append(c.OtherPeriods, row)
 			return nil

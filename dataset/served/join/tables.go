@@ -42,7 +42,7 @@ func NewTables(ctx context.Context, db *duck.Conn, work string, listing *Listing
 	return t, db.Exec(ctx,
 		`CREATE TABLE page_rows(file UBIGINT, sequence BIGINT, u VARCHAR, item VARCHAR, surface VARCHAR, "position" INTEGER, time_ms BIGINT,
 			null_features VARCHAR, writer VARCHAR, received_us BIGINT, request VARCHAR, experiment VARCHAR, shares VARCHAR, arm VARCHAR,
-			lost_rows BIGINT, failed_requests BIGINT)`,
+			policies VARCHAR, lost_rows BIGINT, failed_requests BIGINT)`,
 		"CREATE TABLE posted(u VARCHAR, item VARCHAR, time_ms BIGINT, action VARCHAR, request VARCHAR, received_us BIGINT, value DOUBLE)")
 }
 
@@ -73,7 +73,11 @@ func (t *Tables) readPages(ctx context.Context, from string) error {
 	}
 	// Only answers needs the other columns.
 	columns += `, CASE WHEN "position" = 1 THEN split_part(parse_filename(filename), '-', 2) END AS writer`
-	for _, name := range []string{"received_us", "request", "experiment", "shares", "arm", "lost_rows", "failed_requests"} {
+	ofAnswers := []string{"received_us", "request", "experiment", "shares", "arm", "lost_rows", "failed_requests"}
+	if slices.Contains(have, "policies") {
+		ofAnswers = append(ofAnswers, "policies")
+	}
+	for _, name := range ofAnswers {
 		columns += fmt.Sprintf(`, CASE WHEN "position" = 1 THEN %[1]s END AS %[1]s`, name)
 	}
 	return t.db.Exec(ctx, "INSERT INTO page_rows BY NAME SELECT "+columns+features+" "+from)
@@ -163,7 +167,7 @@ func (t *Tables) FindAnswers(ctx context.Context, endMS int64) error {
 	return t.db.Exec(ctx, append(statements, fmt.Sprintf(`CREATE TABLE answers AS
 		SELECT *, row_number() OVER (PARTITION BY u, request ORDER BY received_us, file, sequence) > 1 AS is_repeat,
 			shares IS NULL AND count(shares) OVER (PARTITION BY u, experiment, t // %d) > 0 AS is_preview
-		FROM (SELECT file, sequence, writer, %s AS u, time_ms AS t, request, experiment, shares, arm, lost_rows, failed_requests,
+		FROM (SELECT file, sequence, writer, %s AS u, time_ms AS t, request, experiment, shares, policies, arm, lost_rows, failed_requests,
 				CASE WHEN sequence <= last_sequence THEN least(received_us, written_us) ELSE received_us END AS received_us
 			FROM page_rows LEFT JOIN writers USING (writer) WHERE "position" = 1 AND time_ms < %d)`, dayMS, duck.WholeNumberSQL("u"), endMS),
 		"CREATE TABLE acted AS "+actedSQL("true", "(FROM posted WHERE time_ms < "+fmt.Sprint(endMS)+")"),

@@ -16,7 +16,8 @@ const earlierMS = 28 * dayMS
 
 // memberSQL is true for the answers a of the period.
 func (c *experimentCounter) memberSQL() string {
-	return fmt.Sprintf("%s AND a.shares = %s AND a.%s", c.assignedSQL(), duck.QuoteText(c.Shares), c.periodSQL())
+	return fmt.Sprintf("%s AND a.shares = %s AND a.policies = %s AND a.%s",
+		c.assignedSQL(), duck.QuoteText(c.Shares), duck.QuoteText(c.Policies), c.periodSQL())
 }
 
 // countUsers fills in the users and the labels of c.Arms.

@@ -84,7 +84,7 @@ func (w *worker) describePage(t *task, answer *Response) *served.Page {
 		Items: make([]string, len(answer.Items)), Scores: make([]float64, len(answer.Items)),
 	}
 	if q.isAssigned {
-		p.Shares = w.shares
+		p.Shares, p.Policies = w.shares, w.experiment.Policies
 	}
 	if !q.hasNewSurface && (r.Surface != "" || len(w.surfaces) == 1) {
 		p.Surface = w.surfaces[q.surface]
