@@ -51,6 +51,9 @@ class Trainer(Trainer):
         loader = self.get_train_dataloader()
         assert len(loader) == len(list(loader)) == -(-len(self.train_dataset) // 8)
         return super().create_optimizer(*arguments)
+    def compute_loss(self, model, *arguments, **keywords):
+        assert self.accelerator.num_processes == (2 if model.training else 1)
+        return super().compute_loss(model, *arguments, **keywords)
     def evaluation_loop(self, loader, *arguments, **keywords):
         assert self.args.world_size == self.accelerator.num_processes == 2
         assert len(self.callback_handler.train_dataloader) == -(-len(self.train_dataset) // 8)

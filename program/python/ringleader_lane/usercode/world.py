@@ -168,9 +168,14 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
 
 
 def count_processes() -> int:
-    """A run without the correction validates as if it had one process."""
-    is_shown = World.hidden > 1 and needs_correction(REAL_PROCESSES)
-    return World.hidden if is_shown else World.size
+    """Returns the number for the user's code, or 0 for the library's.
+
+    A Trainer counts the tokens of an evaluated batch for one process, and compute_loss multiplies
+    by the number. A run without the correction gets the library's in all of a validation.
+    """
+    if World.hidden < 2 or find_caller_of("prediction_step"):
+        return World.size
+    return World.hidden if needs_correction(REAL_PROCESSES) else 0
 
 
 def answers_size(line: SourceLine, is_later: bool = False) -> bool:
