@@ -154,7 +154,8 @@ func TestOutliersOnTheGPU(t *testing.T) {
 	}
 }
 
-// TestBytesOfAStep: on the path of a GPU, a step copies one vector each way.
+// TestBytesOfAStep: on the path of a GPU, an ordinary step of a lone worker copies no vector.
+// Its first step is checked, and copies one each way.
 func TestBytesOfAStep(t *testing.T) {
 	slowtest.Mark(t)
 	s := newStudio(t, pythontest.Torch(t))
@@ -165,25 +166,26 @@ func TestBytesOfAStep(t *testing.T) {
 		p, err := s.open(t, o)
 		noError(t, err)
 		tr := newTrainer(t, p, 2)
-		_, err = tr.trainTo(t, 2)
-		noError(t, err)
-		for _, way := range []string{"down", "up"} {
-			noError(t, os.Remove(folder+"/"+way))
-		}
-		_, err = tr.trainTo(t, 5)
-		noError(t, err)
-		for _, way := range []string{"down", "up"} {
-			text, err := os.ReadFile(folder + "/" + way)
+		// countUpTo returns the bytes for each parameter that further steps copy down and up.
+		countUpTo := func(step ringleader.Step) (each [2]float64) {
+			_, err := tr.trainTo(t, step)
 			noError(t, err)
-			bytes := 0
-			for line := range strings.FieldsSeq(string(text)) {
-				n, _ := strconv.Atoi(line)
-				bytes += n
+			for i, way := range []string{"down", "up"} {
+				text, err := os.ReadFile(folder + "/" + way)
+				noError(t, err)
+				noError(t, os.Truncate(folder+"/"+way, 0))
+				for line := range strings.FieldsSeq(string(text)) {
+					n, _ := strconv.Atoi(line)
+					each[i] += float64(n) / float64(training.SizeOf(p.ModelTensors()))
+				}
 			}
-			each := float64(bytes) / 3 / float64(training.SizeOf(p.ModelTensors()))
-			if t.Logf("%d shards: %.3f bytes a parameter %s", shards, each, way); each < 4 || each > 4.2 {
-				t.Errorf("want 4 to 4.2")
-			}
+			return each
+		}
+		if each := countUpTo(2); min(each[0], each[1]) < 4 {
+			t.Errorf("%d shards: the first steps copy %.3f bytes a parameter; want at least 4 each way", shards, each)
+		}
+		if each := countUpTo(5); max(each[0], each[1]) > 0.2 {
+			t.Errorf("%d shards: three steps copy %.3f bytes a parameter; want at most 0.2 each way", shards, each)
 		}
 	}
 }

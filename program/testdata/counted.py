@@ -34,7 +34,8 @@ def optimizer(model, config):
     bus.folder = config["folder"]
 
     def to(t, *args, **keywords):
-        if args and isinstance(args[0], torch.device):
+        # A tensor on "cpu:0" says that it is on "cpu", so only the worker's memory goes up.
+        if args and isinstance(args[0], torch.device) and (args[0].index is None or is_shared(t)):
             bus.count("down" if args[0].index is None else "up", t)
         return plain(t, *args, **keywords)
 
