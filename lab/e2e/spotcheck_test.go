@@ -34,7 +34,7 @@ func (d *daemons) startIn(name, phase string) *daemon {
 func TestWorkersThatDisagreeFailTheJob(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	file := writeProgram(t, latePhase, "steps: 250", "workers: {min: 2}, checkpoint: {every: 50, keep: 9}")
+	file := writeProgram(t, latePhase, "steps: 250", "workers: {min: 2}, checkpoint: {every: 50, keep: 9, keep_every: 50}")
 	d, willing := startForPrograms(t)
 	willing.startIn("right", "2")
 	outdated := willing.startIn("outdated", "7").cmd.Dir + "/phase.txt"
