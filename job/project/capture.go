@@ -323,9 +323,25 @@ func (c *capture) storeFile(name string, role Role) {
 	var mode os.FileMode
 	if info, err := os.Stat(name); err == nil {
 		mode = info.Mode()
-		c.changedMs[c.nameFile(name)] = time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix()).UnixMilli()
+		c.changedMs[c.nameFile(name)] = max(readCtime(info).UnixMilli(), c.findPlacedMs(c.nameFile(name)))
 	}
 	c.storeContent(c.nameFile(name), newFile(content, mode), role)
+}
+
+func readCtime(info os.FileInfo) time.Time {
+	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
+}
+
+// findPlacedMs returns when a link was last made, or a folder renamed, on the way from the program
+// to a file. Neither changes the file's own ctime.
+func (c *capture) findPlacedMs(name string) (ms int64) {
+	for top := findCommonFolder(path.Dir(c.Main), name); len(name) > max(len(top), 1); name = path.Dir(name) {
+		// A new entry, such as a cache, gives a folder equal times.
+		if info, err := os.Lstat(name); err == nil && !(info.IsDir() && readCtime(info).Equal(info.ModTime())) {
+			ms = max(ms, readCtime(info).UnixMilli())
+		}
+	}
+	return ms
 }
 
 // readFile returns a file as the program has read it.

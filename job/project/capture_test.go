@@ -130,6 +130,29 @@ func TestOldFileIsAnEditOnlyInThePlaceOfAnother(t *testing.T) {
 	}
 }
 
+func TestOldFileIsAnEditUnderANewName(t *testing.T) {
+	for _, c := range []struct {
+		script, name string
+		isEdit       bool
+	}{
+		{"touch presets/cache", "presets/b.json", false},
+		{"ln -s presets/b.json override.json", "override.json", true},
+		{"ln -s presets active", "active/b.json", true},
+		{"git mv presets active", "active/b.json", true},
+	} {
+		l := describeLoading(t, "git init -q; mkdir presets; echo 1 | tee a.json presets/b.json; git add .", "a.json")
+		l.Began = time.Now().Add(time.Millisecond)
+		before, _ := Capture(l)
+		time.Sleep(20 * time.Millisecond) // the times of files lag behind the clock
+		run(t, l.Directory, "sh", "-ec", c.script)
+		l.Read = append(l.Read, filepath.Join(l.Directory, c.name))
+		later, _ := Capture(l)
+		if edited := before.ListEdited(later); slices.Contains(edited, c.name) != c.isEdit {
+			t.Errorf("after %s: got %q", c.script, edited)
+		}
+	}
+}
+
 func TestEditsInAMovedProject(t *testing.T) {
 	const files = "git init -q; echo 1 | tee a.json b.json c.json net.py; git add .;"
 	before, _ := Capture(describeLoading(t, files, "a.json", "b.json", "net.py"))

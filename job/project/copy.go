@@ -90,7 +90,7 @@ type Copy struct {
 	files     map[string]file // by absolute path
 	untracked []string        // the stored files that git does not track, if they come from a clone
 	artifacts []string        // see Usage; only the process that has captured the copy knows them
-	// changedMs has the ctime of the files that this process has stored.
+	// changedMs says when the files that this process has stored were last changed or put in place.
 	changedMs map[string]int64
 }
 
