@@ -39,3 +39,15 @@ def test_the_data_alone_decides_the_sample(data: object, wanted: int, examples: 
         functions=SimpleNamespace(has=lambda _: False),
     )
     assert sample.sample_data(program, 1024, wanted)[-1][0] == examples
+
+
+def test_examples_that_are_read_together_count_as_progress() -> None:
+    """Otherwise a long sample of a Subset would pass for an endless loop."""
+
+    class Subset(Computed):
+        def __getitems__(self, indices: list[int]) -> list[int]:
+            return indices
+
+    reports: list[None] = []
+    IndexedData(Subset(10), lambda: reports.append(None)).read_examples([1, 2])
+    assert reports

@@ -72,6 +72,7 @@ class IndexedData:
             for i in indices:  # one of them may fail alone too
                 self.read_example(i)
             raise ExampleError(f"example {list_some(indices)}", error) from error
+        self.report_example()
         return examples
 
     def read_example(self, index: int) -> Any:
