@@ -90,6 +90,7 @@ def test_a_metric_that_is_averaged_over_the_processes() -> None:
 
 
 GATHER = "torch.distributed.all_gather([x] * self.size, x)"
+IN_SANITY_CHECK = "assert self.trainer.sanity_checking"  # whose result is dropped
 
 
 @pytest.mark.parametrize(
@@ -101,8 +102,8 @@ GATHER = "torch.distributed.all_gather([x] * self.size, x)"
         ("on_validation_epoch_end", "torch.distributed.broadcast(x, 0)", ""),
         ("on_train_epoch_end", f"torch.distributed.is_initialized() and {GATHER}", ""),
         ("on_validation_epoch_end", "assert os.environ['WORLD_SIZE'] == '2'", ""),
-        ("on_validation_epoch_end", "assert os.getenv('WORLD_SIZE', '1') == '2'", ""),
-        ("on_validation_epoch_end", "assert self.trainer.device_ids == [0, 1]", ""),
+        ("on_validation_epoch_end", f"{IN_SANITY_CHECK} or os.getenv('WORLD_SIZE') is None", ""),
+        ("on_validation_epoch_end", f"{IN_SANITY_CHECK} or self.trainer.device_ids == [0]", ""),
         ("on_train_epoch_end", "assert self.trainer.device_ids == [0, 1]", ""),
     ],
 )

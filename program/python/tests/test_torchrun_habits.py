@@ -41,8 +41,7 @@ def test_a_new_run_objects_to_a_test_for_ddp() -> None:
     assert [objection["name"] for objection in found["objections"]] == ["one-process:DDPStrategy"]
 
 
-@pytest.mark.parametrize("gathers", [False, True])
-def test_a_trainer_gives_the_number_of_processes_also_in_an_evaluation(gathers: bool) -> None:
+def test_an_evaluation_is_one_process_with_all_examples() -> None:
     source = f"""{hf.BASE}{hf.CLASSIFIER}
 arguments.update(per_device_train_batch_size=4, eval_strategy="epoch")
 class Trainer(Trainer):
@@ -55,14 +54,14 @@ class Trainer(Trainer):
         assert self.accelerator.num_processes == (2 if model.training else 1)
         return super().compute_loss(model, *arguments, **keywords)
     def evaluation_loop(self, loader, *arguments, **keywords):
-        assert self.args.world_size == self.accelerator.num_processes == 2
+        assert self.args.world_size == self.accelerator.num_processes == 1
+        assert len(self.get_train_dataloader()) == -(-len(self.train_dataset) // 4)
         assert len(self.callback_handler.train_dataloader) == -(-len(self.train_dataset) // 8)
         assert len(loader) == -(-len(self.eval_dataset) // self.args.eval_batch_size)
-        if {gathers}:
-            self.accelerator.reduce(torch.ones(()))
+        assert self.accelerator.reduce(torch.ones(())) == 1
         return super().evaluation_loop(loader, *arguments, **keywords)"""
     notes = Run(source, **TWO, corrections="world_size real_processes").notes
-    assert ("one-process:reduce" in notes) == gathers
+    assert "one-process" not in notes
     assert "that of one process" not in notes
 
 

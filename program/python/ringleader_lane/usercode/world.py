@@ -98,7 +98,6 @@ COLLECTIVES = ("gather", "gather_object", "reduce", "broadcast", "broadcast_obje
 class World:
     size: ClassVar[int] = 0  # 0: the user's code gets what the library says
     hidden: ClassVar[int] = 0  # the size while a validation hides it
-    has_validation_asked: ClassVar[bool] = False  # and has got that size
     is_in_hook: ClassVar[bool] = False  # between two steps
     examples: ClassVar[int] = 0  # of a step
     has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
@@ -119,11 +118,8 @@ def patch_property(kind: type, name: str) -> None:
     plain = vars(kind)[name].fget
 
     def read(owner: object) -> object:
-        if World.size > 1 or World.hidden > 1:
-            line = find_calling_line()
-            if not line.origin.is_library() and (World.size or answers_size(line)):
-                return World.size or World.hidden
-        return plain(owner)
+        is_told = World.size > 1 and not find_calling_line().origin.is_library()
+        return World.size if is_told else plain(owner)
 
     setattr(kind, name, property(read))
 
@@ -157,7 +153,7 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
             # Sentence Transformers, for example, reads the mode for every script.
             is_right = name == "parallel_mode" and line.origin.package in SUPPLIERS
             with contextlib.suppress(AttributeError):
-                is_right |= name in SIZES and count_processes() in (0, plain(*arguments))
+                is_right |= name in SIZES and World.size in (0, plain(*arguments))
             if not is_right and what and answers_size(line, is_later=what in LATER):
                 return express_size(name, plain, *arguments, **keywords)
             if not is_right:
@@ -167,29 +163,18 @@ def watch_calls(kind: type, name: str, what: str = "") -> None:
     setattr(kind, name, found.getter(call) if isinstance(found, property) else call)
 
 
-def count_processes() -> int:
-    """Returns the number for the user's code, or 0 for the library's.
-
-    A Trainer counts the tokens of an evaluated batch for one process, and compute_loss multiplies
-    by the number. A run without the correction gets the library's in all of a validation.
-    """
-    if World.hidden < 2 or find_caller_of("prediction_step"):
-        return World.size
-    return World.hidden if needs_correction(REAL_PROCESSES) else 0
-
-
 def answers_size(line: SourceLine, is_later: bool = False) -> bool:
     """Tells whether a line gets the number of processes where its library would say 1.
 
     The public packages that supply models and trackers stay alone, since they would go on to use a
     group.
     """
-    if count_processes() < 2 or World.has_group or line.origin.package in SUPPLIERS:
+    if World.size < 2 or World.has_group or line.origin.package in SUPPLIERS:
         return False
     was_answered = needs_correction(WORLD_SIZE) and not is_later
     if not needs_correction(REAL_PROCESSES) and not was_answered:
         return False
-    World.remembered, World.has_validation_asked = count_processes(), World.hidden > 1
+    World.remembered = World.size
     return True
 
 
@@ -341,13 +326,6 @@ def watch_collectives(module: ModuleType) -> None:
                 # Outside of a step, all processes of a job have the first one's value anyway.
                 is_named = not origin.is_library() and not name.startswith("broadcast")
                 World.sites[site.stack] = origin.describe() if is_named else ""
-                if is_named and World.has_validation_asked and origin.package not in SUPPLIERS:
-                    reason = (
-                        f"trainer gets the number of processes in a validation, and then only one "
-                        f"process's values from Accelerate in {site.line.describe()}"
-                    )
-                    remedy = "leave the number out there, since a validation has all examples"
-                    add_objection(f"one-process:{name}", "trainer", reason, remedy)
             return plain(*arguments, **keywords)
 
         return call
@@ -402,9 +380,12 @@ def patch_libraries(_: object = None) -> None:
 
 
 def hide_world() -> contextlib.AbstractContextManager[None]:
-    """Surrounds a validation, which is one process with all data."""
-    size = World.size or World.hidden
-    return replace_attributes(World, size=0, hidden=size, sites={}, has_validation_asked=False)
+    """Surrounds a validation, which is one process with all data.
+
+    Code that got another number would score only the first process's share, or scale a total that
+    is complete already.
+    """
+    return replace_attributes(World, size=0, hidden=World.size or World.hidden, sites={})
 
 
 def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractContextManager[None]:
