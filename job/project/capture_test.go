@@ -130,6 +130,19 @@ func TestOldFileIsAnEditOnlyInThePlaceOfAnother(t *testing.T) {
 	}
 }
 
+// awaitFileTime returns once a new file is dated after a time. Such dates lag behind the clock.
+func awaitFileTime(t *testing.T, after time.Time) {
+	probe := filepath.Join(t.TempDir(), "probe")
+	for {
+		if err := os.WriteFile(probe, []byte("x"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if info, err := os.Stat(probe); err == nil && readCtime(info).After(after) {
+			return
+		}
+	}
+}
+
 func TestOldFileIsAnEditUnderANewName(t *testing.T) {
 	for _, c := range []struct {
 		script, name string
@@ -143,7 +156,7 @@ func TestOldFileIsAnEditUnderANewName(t *testing.T) {
 		l := describeLoading(t, "git init -q; mkdir presets; echo 1 | tee a.json presets/b.json; git add .", "a.json")
 		l.Began = time.Now().Add(time.Millisecond)
 		before, _ := Capture(l)
-		time.Sleep(20 * time.Millisecond) // the times of files lag behind the clock
+		awaitFileTime(t, l.Began)
 		run(t, l.Directory, "sh", "-ec", c.script)
 		l.Read = append(l.Read, filepath.Join(l.Directory, c.name))
 		later, _ := Capture(l)
