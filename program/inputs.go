@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -71,6 +72,16 @@ func (d *Description) CompareInputs(was *job.Program, w inputs.Wording) []object
 		found = append(found, objection.File.ObjectTo(name, "the program finds other content than "+w.Than, w.OfData))
 	}
 	return found
+}
+
+// OutdateOutputs dates what a refused loading has written before any source, so that the user's
+// next run does not trust a cache of the wrong inputs. It is for her own command. A worker has
+// other rights than its program, and so asks the program to do this.
+func (d *Description) OutdateOutputs() {
+	longAgo := time.Date(1980, time.January, 2, 0, 0, 0, 0, time.UTC) // as in usercode/caches.py
+	for _, name := range d.Outputs {
+		_ = os.Chtimes(name, time.Time{}, longAgo) // it may have been a temporary file
+	}
 }
 
 // compareInputs leaves out a worker whose inputs are not those of the job's submission.

@@ -57,7 +57,10 @@ func (st Starter) checkContinuation(ctx context.Context, w *job.What, opened *pr
 	if st.TrainsHere {
 		found = append(found, st.Opener.Stores.objectToHost(ctx, new(*w), opened, c)...)
 	}
-	return warnings, waivers.Check(found...)
+	if err = waivers.Check(found...); err != nil && st.TrainsHere {
+		opened.OutdateOutputs()
+	}
+	return warnings, err
 }
 
 // ExcuseWritten is checkpoints.Written.Excuse for a program that continues a checkpoint.

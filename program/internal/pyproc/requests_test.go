@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var allRequests = []Request{
 	DebugRequest{}, OpenRequest{}, ReferenceRequest{}, ModelRequest{}, ForgetRequest{}, forkRequest{}, waitRequest{},
-	adoptRequest{},
+	adoptRequest{}, OutdateRequest{},
 	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{}, RecountRequest{},
 	InspectRequest{}, BindRequest{}, GradientRequest{}, EncodeRequest{}, ReadRequest{}, AddShardsRequest{},
 	ServeFilesRequest{}, DivertWritesRequest{}, ExamineShardRequest{}, ExamineExamplesRequest{}, OmitExamplesRequest{},

@@ -104,6 +104,7 @@ class DescribedInputs(TypedDict, total=False):
     shared_names: dict[str, str]
     update: str
     made: list[WrittenFile]
+    outputs: list[str]
     rewritten: list[str]
     usage: Usage
 

@@ -50,6 +50,7 @@ from ..runtime.program import Program
 from ..scripts.opening import hash_examples
 from ..usercode.blame import describe_error
 from ..usercode.bytecode import Compilations
+from ..usercode.caches import outdate_outputs
 from ..usercode.diversion import divert_writes
 from ..usercode.mappings import mark_mapped
 from ..usercode.modules import add_to_path
@@ -178,6 +179,10 @@ class Opener:
 
     def settle(self, request: SettleRequest) -> Empty:
         World.settled.update(request["stacks"])
+        return {}
+
+    def outdate(self, _: Empty) -> Empty:
+        outdate_outputs()
         return {}
 
     def forget(self, _: Empty) -> Empty:

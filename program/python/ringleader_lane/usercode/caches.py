@@ -29,12 +29,20 @@ def outdate_outputs() -> None:
 
 
 def date_outputs(time_ns: int) -> None:
-    for path in accesses.list_outputs():
+    for path in list_new_outputs():
         with contextlib.suppress(OSError):
-            status = os.stat(path)
-            is_new = os.path.isfile(path) and status.st_mtime_ns >= accesses.began
+            os.utime(path, ns=(os.stat(path).st_atime_ns, time_ns))
+
+
+def list_new_outputs() -> list[str]:
+    """Returns the files that the loading has written, apart from the job's stored ones."""
+    found = []
+    for path in sorted(accesses.list_outputs()):
+        with contextlib.suppress(OSError), stored.patches.suspend_patches():
+            is_new = os.path.isfile(path) and os.stat(path).st_mtime_ns >= accesses.began
             if is_new and not stored.find_role(path):
-                os.utime(path, ns=(status.st_atime_ns, time_ns))
+                found.append(path)
+    return found
 
 
 def warn_of_outputs() -> None:
