@@ -98,7 +98,7 @@ func (m Meta) ForRanker() Meta {
 	return m
 }
 
-// HasRankerTables tells whether ForRanker returns other tables than those of d.
+// HasRankerTables tells whether a ranker has its own users and items, which ForRanker returns.
 func (d *Dataset) HasRankerTables() bool { return d.meta.rankerTables() != nil && !d.meta.isRankers }
 
 // ForRanker returns the users and items that a ranker knows, see RankerTables. That is d itself if

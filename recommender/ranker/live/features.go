@@ -152,8 +152,8 @@ func (t *Features) encodeFeature(f int, sent *served.Feature) *encodedFeature {
 	return e
 }
 
-// appendFeatures gives a page without features those of a request's items. Each value comes from
-// the request, or else from the catalogue, or else is the usual one. isDefault marks the last kind.
+// appendFeatures adds the features of a request's items to a page that has none. It looks in the
+// request, and then in the catalogue. isDefault marks the features that got their usual value.
 func (t *Features) appendFeatures(r *impressions.Page, q *Request) (isDefault []bool) {
 	e := t.encoding
 	isDefault = make([]bool, len(t.all))

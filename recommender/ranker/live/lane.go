@@ -60,7 +60,7 @@ func (l *Lane) Add(q *Request) (defaults []string) {
 	return features.listNames(func(f int) bool { return isDefault[f] })
 }
 
-// Logits returns those of each label, for each item of the batch.
+// Logits returns one logit for each label of each item in the batch.
 func (l *Lane) Logits(ctx context.Context) ([]float32, error) { return l.scorer.Scores(ctx, &l.batch) }
 
 // Close releases the device's memory.

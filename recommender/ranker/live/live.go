@@ -18,7 +18,7 @@ import (
 // Counts has what the counters of a data set's rankers are computed from. Open fills it once.
 type Counts struct {
 	// FromMS is the time from which on requests get counters by the hour. An earlier request gets
-	// those of its midnight.
+	// the counters as of the midnight before it.
 	FromMS int64
 	Items  *impressions.ItemCounts // nil before the first ranker
 	users  impressions.UserCounts
