@@ -57,7 +57,7 @@ func (st Starter) checkContinuation(ctx context.Context, w *job.What, opened *pr
 	if st.TrainsHere {
 		found = append(found, st.Opener.Stores.objectToHost(ctx, new(*w), opened, c)...)
 	}
-	if err = waivers.Check(found...); err != nil && st.TrainsHere {
+	if err = waivers.Check(found...); err != nil {
 		opened.OutdateOutputs()
 	}
 	return warnings, err

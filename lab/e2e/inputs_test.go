@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -60,6 +61,35 @@ def evaluate(params, config):
 				t.Fatalf("want only the objection %s: %s", c.want, readFile(t, s.root+"/error"))
 			}
 			s.runShell(c.between + "; " + command + waiver[1])
+		})
+	}
+}
+
+// TestRefusedResumeOutdatesItsCache loses a cache, and resumes in a shell with another variable.
+// The user's next run must not trust the cache that the refused loading has built from it.
+func TestRefusedResumeOutdatesItsCache(t *testing.T) {
+	t.Parallel()
+	const cachesByTime = `import os, pathlib
+rate, cache = os.environ["RATE"], pathlib.Path("rate.cache")
+if not cache.exists() or cache.stat().st_mtime < os.path.getmtime(__file__):
+    cache.write_text(rate)
+print(cache.read_text())
+`
+	d, _ := startForPrograms(t)
+	for name, resume := range map[string]string{
+		"local":     "local --resume run --dir run --allow-programs --lanes=1 --workers=1",
+		"submitted": "job submit job.yaml --resume run " + strings.Join(d.flags, " "),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &study{T: t, root: filepath.Dir(writeProgram(t, cachesByTime+smallProgram, "steps: 4", ""))}
+			s.runShell("RATE=1 " + program + " local job.yaml --dir run --lanes=1 --workers=1 --stop-at=2; rm rate.cache")
+			s.runShell("RATE=2 " + program + " " + resume + " 2>error || test $? = 3")
+			s.expectTexts(readFile(t, s.root+"/error"), "variable:RATE")
+			s.runShell("RATE=1 " + pythontest.NumPy(t) + " train.py >printed")
+			if got := readFile(t, s.root+"/printed"); got != "1\n" {
+				t.Errorf("plain Python finds the rate %q, want 1", got)
+			}
 		})
 	}
 }
