@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/app/gateway/api"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/cluster/local"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
@@ -383,13 +385,28 @@ func (s *story) killInStep(machine string, variables []string, key string) {
 		}
 	}()
 	worker := s.startWorker(machine, append(slices.Clip(variables), fmt.Sprint("STORY_HOLD=", listener.Addr().(*net.TCPAddr).Port)))
-	s.awaitEnd(key, func() bool { return len(held) > 0 })
+	s.awaitEnd(key, func() bool { return len(held) > 0 && s.knowsResult(key) })
 	noError(s.T, worker.cmd.Process.Kill())
 	<-worker.done
 	listener.Close()
 	for connection := range held {
 		connection.Close()
 	}
+}
+
+// knowsResult is false until the store knows of a result that native code or a child writes. Such
+// a write is found when evaluate returns, and after an earlier kill it looks like the user's edit.
+// Python's writes are announced, so a kill may come at any time.
+func (s *story) knowsResult(key string) bool {
+	if s.Result == nil || s.Result.Writer == "python" {
+		return true
+	}
+	store, err := file.Open(s.getJob(key).Store())
+	noError(s.T, err)
+	defer store.Close()
+	written, err := checkpoints.ReadWritten(s.Context(), store)
+	noError(s.T, err)
+	return slices.Contains(written.ListNames(), s.Result.Name)
 }
 
 // awaitEnd returns why no worker trains a job, or "" if it has succeeded or isDone, which may be
