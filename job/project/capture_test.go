@@ -354,6 +354,22 @@ func TestOutputsLeaveTheCopyOfANewJob(t *testing.T) {
 	}
 }
 
+func TestCacheThatAResumeRebuiltIsNoEdit(t *testing.T) {
+	cached := describeLoading(t, "git init -q; echo 1 | tee source.json cache.json", "cache.json")
+	resume, source := cached, cached.Directory+"/source.json"
+	resume.Base, _ = Capture(cached)
+	resume.KeepsBase, resume.Read, resume.Written = true, []string{source}, cached.Read
+	resumed, _ := Capture(resume)
+	repeated, _ := Capture(cached)
+	if edited := resumed.ListEdited(repeated); len(edited) > 0 {
+		t.Errorf("without an edit: got %q", edited)
+	}
+	noError(t, os.WriteFile(source, []byte("2"), 0o644))
+	if edited := resumed.ListEdited(repeated); !slices.Equal(edited, []string{"source.json"}) {
+		t.Errorf("after an edit of the source: got %q", edited)
+	}
+}
+
 func TestUntrackedFilesAreNamed(t *testing.T) {
 	c, _ := Capture(describeLoading(t, "touch net.py keys.py; git init -q; git add net.py", "net.py", "keys.py"))
 	if line := c.Summarize(); !strings.Contains(line, "keys.py") || strings.Contains(line, "net.py") {

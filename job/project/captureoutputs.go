@@ -51,10 +51,10 @@ func (c *capture) dropOutputs() {
 // addBuilt records what the loading has made, and the unstored files that it has only looked for.
 func (c *capture) addBuilt() {
 	l := c.loading
+	c.HasOutputs = c.HasOutputs || len(l.Written) > 0
 	if l.KeepsBase {
 		return
 	}
-	c.HasOutputs = c.HasOutputs || len(l.Written) > 0
 	c.ReadsBack = c.ReadsBack || l.ReadsBack
 	made := map[string]bool{}
 	for name := range l.Changed { // nothing says when native code or a child has written it
