@@ -291,6 +291,11 @@ func (s *story) drawVariables() []string {
 // runLocally stops a run, and resumes it with its stored files after some edits.
 func (s *story) runLocally() {
 	v, run, directory := s.judgeFolder(), s.TempDir(), pickOne(s, s.folder, s.machines[0])
+	if s.isCalm && directory != s.folder {
+		// A local run and a cluster do not know what the other has written. So a cache that one of
+		// them has left on a machine is a changed file for the other, which must object.
+		directory = s.TempDir()
+	}
 	s.Logf("she stops a local run, and resumes it in %s", directory)
 	s.mustRunIn(s.folder, program, "local", "job.yaml", "--dir", run, "--lanes=1", "--stop-at=3", "--workers", pickOne(s, "1", "2"))
 	s.editFiles()
