@@ -96,7 +96,8 @@ def dataset(config: dict[str, Any]) -> Examples:
         with open("loading.log", "a") as log:
             log.write("loaded\n")
     if STORY["Result"] and os.path.exists(locate(STORY["Result"])):
-        print("the last result:", read(STORY["Result"]), file=sys.stderr)
+        with open(locate(STORY["Result"])) as result:  # a kill during evaluate may have emptied it
+            print("the last result:", result.read(), file=sys.stderr)
     return Examples([VALUES[i] for i, f in enumerate(STORY["Files"]) if f["Reader"] == "native"])
 
 
