@@ -33,4 +33,4 @@ def model(config):
 
 
 def loss(model, batch):
-    return model()
+    return model(), 1  # like a mean, it does not grow with the batch
