@@ -65,6 +65,48 @@ def evaluate(params, config):
 	}
 }
 
+// TestHookSavesWhatTheLoadingReads repeats a script whose hook overwrites a model in native code.
+func TestHookSavesWhatTheLoadingReads(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	const script = `import lightning, torch
+from safetensors.torch import save_file
+from torch import save
+
+class Model(lightning.LightningModule):
+    def __init__(self):
+        super().__init__()
+        self.layer = torch.nn.Linear(1, 1)
+
+    def training_step(self, batch, _):
+        return self.layer(batch).square().mean()
+
+    def on_train_batch_end(self, *_):
+        save_file(self.state_dict(), "last.safetensors")
+        save(self.state_dict(), "last.pt")
+
+    def configure_optimizers(self):
+        return torch.optim.SGD(self.parameters(), 0.1)
+
+for name in "last.safetensors", "last.pt":
+    print(len(open(name, "rb").read()))
+torch.manual_seed(0)
+trainer = lightning.Trainer(max_steps=4, logger=False, enable_checkpointing=False)
+trainer.fit(Model(), torch.utils.data.DataLoader(torch.rand(8, 1), 2))
+`
+	s := &study{T: t, root: t.TempDir()}
+	noError(t, os.WriteFile(s.root+"/train.py", []byte(script), 0o644))
+	command := "PATH=" + filepath.Dir(pythontest.Torch(t)) + ":$PATH " + program + " run --dir run "
+	s.runShell("touch last.safetensors last.pt; " + command + "train.py >printed 2>&1")
+	if readFile(t, s.root+"/last.safetensors") == "" || readFile(t, s.root+"/last.pt") == "" {
+		t.Fatal("the hook has not saved the model")
+	}
+	s.runShell(command + "train.py >>printed 2>&1")
+	if printed := readFile(t, s.root+"/printed"); strings.Contains(printed, "global variable") {
+		t.Errorf("the patches count as the script's changes: %s", printed)
+	}
+}
+
 // TestRefusedResumeOutdatesItsCache loses a cache, and resumes in a shell with another variable.
 // The user's next run must not trust the cache that the refused loading has built from it.
 func TestRefusedResumeOutdatesItsCache(t *testing.T) {

@@ -78,3 +78,10 @@ class AfterImport(importlib.abc.MetaPathFinder):
 
             vars(spec.loader)["exec_module"] = load_and_patch
         return spec
+
+
+def patch_libraries(patches: Patches) -> None:
+    """Patches the modules that are imported, and the others when they are."""
+    for name in patches.keys() & sys.modules.keys():
+        patches[name](sys.modules[name])
+    sys.meta_path.insert(0, AfterImport(patches))

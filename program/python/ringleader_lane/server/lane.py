@@ -55,7 +55,7 @@ from ..state.keeper import Keeper, read_state
 from ..trainers.attributes import written
 from ..usercode.stored import stored
 from ..usercode.worldnotes import tell_questions
-from ..usercode.writes import watch_writes
+from ..usercode.writes import list_inputs, watch_writes
 from .offload import Offloading
 
 if TYPE_CHECKING:
@@ -194,6 +194,7 @@ class Lane(Offloading):
         memory = None if request["alone"] else files[0]
         self.program.begin_call(0, self.program.seed)
         state = read_state(files[-1] if request["restore"] else None)
+        list_inputs()  # in an update, its patches would look like a hook's change of a global
         with stored.serve_all():  # building the optimizer is a part of the loading
             self.keeper = open_keeper(self.recipe, request, memory, state)
         self.program.network.describe_versions()  # as in bind

@@ -14,13 +14,11 @@ import io
 import os
 import pkgutil
 import shutil
-import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from types import ModuleType
 from typing import Any
 
-from ..core.patching import AfterImport, Patches, replace_attributes
+from ..core.patching import identify, patch_libraries, rebind_functions, replace_attributes
 from .aliases import patch_aliases
 from .overlay import Overlay, Place
 
@@ -153,6 +151,29 @@ class PathPatches(threading.local):
             return plain(*positional, **options)
 
         PATCHES.enter_context(replace_attributes(owner, **{name: imitate(plain, patch)}))
+
+    def divert_imported(self, module: object, name: str, /, **rules: Rule | None) -> None:
+        """Also reaches the modules that have already imported the function by its name."""
+        if plain := vars(module).get(name):
+            self.divert_paths(module, name, **rules)
+            rebind_functions({identify(plain): vars(module)[name]})
+
+    def divert_method(self, owner: type, name: str, /, **rules: Rule | None) -> None:
+        self.divert_paths(owner, name, self=None, **rules)
+        if name in vars(owner):
+            setattr(owner, name, functools.partialmethod(vars(owner)[name]))
+
+    def divert_savers(self, rule: Rule) -> None:
+        """Patches the functions that save a model in native code, which raises no audit event."""
+        divert, method = self.divert_imported, self.divert_method
+        patch_libraries(
+            {
+                "safetensors": lambda m: divert(m, "serialize_file", data=None, filename=rule),
+                "torch.serialization": lambda m: divert(m, "save", obj=None, f=rule),
+                "torch.jit._script": lambda m: method(m.RecursiveScriptModule, "save", f=rule),
+                "tokenizers": lambda m: method(m.Tokenizer, "save", path=rule),
+            }
+        )
 
 
 class Diversion(PathPatches):
@@ -294,36 +315,18 @@ class Diversion(PathPatches):
         PATCHES.enter_context(replace_attributes(shutil, rmtree=self.wrap_rmtree(shutil.rmtree)))
         patch_aliases(IMITATIONS)
 
-    def patch_safetensors(self, module: object) -> None:
-        self.divert_paths(module, "serialize_file", tensor_dict=None, filename=self.for_replacing)
-        self.divert_paths(module, "safe_open", filename=self.for_reading)
-
     def patch_libraries(self) -> None:
-        """Patches functions that open their files in native code, once they are imported."""
-        divert = self.divert_paths
-        write = self.for_replacing
-        patches: Patches = {
-            "safetensors": self.patch_safetensors,
-            "torch.serialization": lambda m: divert(m, "save", obj=None, f=write),
-            "torch.jit._script": lambda m: self.divert_method(
-                m.RecursiveScriptModule, "save", f=write
-            ),
-            "tokenizers": self.patch_tokenizers,
-            "pyarrow": lambda m: divert(m, "memory_map", path=self.for_mode, mode=None),
-            "sqlite3.dbapi2": lambda m: divert(m, "connect", database=self.for_database),
-        }
-        for name in patches.keys() & sys.modules.keys():
-            patches[name](sys.modules[name])
-        sys.meta_path.insert(0, AfterImport(patches))
-
-    def patch_tokenizers(self, module: ModuleType) -> None:
-        self.divert_method(module.Tokenizer, "save", path=self.for_replacing)
-        self.divert_paths(module.Tokenizer, "from_file", path=self.for_reading)
-
-    def divert_method(self, owner: type, name: str, /, **rules: Rule | None) -> None:
-        self.divert_paths(owner, name, self=None, **rules)
-        if name in vars(owner):
-            setattr(owner, name, functools.partialmethod(vars(owner)[name]))
+        """Patches functions that open their files in native code."""
+        divert, read = self.divert_paths, self.for_reading
+        self.divert_savers(self.for_replacing)
+        patch_libraries(
+            {
+                "safetensors": lambda m: divert(m, "safe_open", filename=read),
+                "tokenizers": lambda m: divert(m.Tokenizer, "from_file", path=read),
+                "pyarrow": lambda m: divert(m, "memory_map", path=self.for_mode, mode=None),
+                "sqlite3.dbapi2": lambda m: divert(m, "connect", database=self.for_database),
+            }
+        )
 
 
 def divert_writes(folder: str, writable: Iterable[str], caches: Iterable[str]) -> None:

@@ -11,9 +11,8 @@ import pathlib
 import sys
 from collections.abc import Callable
 from importlib.machinery import SourceFileLoader
-from types import ModuleType
 
-from ..core.patching import AfterImport, Patches, identify, rebind_functions, replace_attributes
+from ..core.patching import patch_libraries, replace_attributes
 from .accesses import WRITING, accesses, make_absolute
 from .aliases import patch_aliases
 from .compilers import record_artifact
@@ -182,20 +181,13 @@ def serve_reads() -> None:
     PATCHES.enter_context(replace_attributes(os, listdir=listdir, scandir=scandir))
     patch_aliases(IMITATIONS)
     patch_package_data()
-    libraries: Patches = {
-        "safetensors": patch_safetensors,
-        "tokenizers": lambda m: divert(m.Tokenizer, "from_file", path=for_reading),
-    }
-    for name in libraries.keys() & sys.modules.keys():
-        libraries[name](sys.modules[name])
-    sys.meta_path.insert(0, AfterImport(libraries))
-
-
-def patch_safetensors(module: ModuleType) -> None:
-    """Also reaches the libraries that have already imported the function by its name."""
-    plain = module.safe_open
-    stored.patches.divert_paths(module, "safe_open", filename=for_reading)
-    rebind_functions({identify(plain): module.safe_open})
+    divert_imported = stored.patches.divert_imported
+    patch_libraries(
+        {
+            "safetensors": lambda m: divert_imported(m, "safe_open", filename=for_reading),
+            "tokenizers": lambda m: divert(m.Tokenizer, "from_file", path=for_reading),
+        }
+    )
 
 
 def patch_package_data() -> None:

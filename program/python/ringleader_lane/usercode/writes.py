@@ -49,8 +49,8 @@ def list_inputs() -> frozenset[str]:
     inputs = (p for p in paths if not p.endswith(".py") and is_comparable(p))
     with stored.patches.suspend_patches():
         found = frozenset(p for p in inputs if not os.path.isdir(p))
-    if found and (torch := sys.modules.get("torch")):  # it opens its files in native code
-        stored.patches.divert_paths(torch, "save", obj=None, f=announce_write)
+    if found:
+        stored.patches.divert_savers(announce_write)
     return found
 
 
