@@ -136,21 +136,20 @@ class Tracker:
 
     def scan(self, *kinds: str) -> set[AttributeKey]:
         """Returns the attributes that have changed since the last scan, unless they are kept."""
-        owners = self.list_owners(*kinds)
-        now: dict[AttributeKey, object] = {}
-        for name, owner in owners.items():
-            if not owner.attributes and not owner.is_metric:  # as most parameters
-                continue
+        now: dict[AttributeKey, object] = {}  # without the scalars of current listings
+        listed: set[AttributeKey] = set()  # by the listings that are outdated
+        for name, owner in self.list_owners(*kinds).items():
             listing = self.listings.get(name)
             if not (listing and listing.is_current(owner)):
+                listed.update(*(listing.described, listing.others) if listing else ())
                 listing = self.listings[name] = Listing(name, owner)
-            now.update(listing.described)
+                now.update(listing.described)
             for key in listing.others:
                 if key not in self.kept:
                     now[key] = describe_value(owner.attributes[key.name], self.known)
         for key in self.kept:
             now.pop(key, None)
-        gone = {key for key in self.seen.keys() - now.keys() - self.kept if key.owner in owners}
+        gone = listed - now.keys() - self.kept
         changed = {key for key, text in now.items() if self.seen.get(key, MISSING) != text}
         for key in gone:
             del self.seen[key]
