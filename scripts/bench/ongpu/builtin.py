@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 from ongpu.bench import Bench, format_settings
-from ongpu.process import Process, find_pause, find_step_seconds
+from ongpu.process import Process, find_step_seconds
 from ongpu.waiting import Entry, Turn
 
 WARM_STEPS = 4
 JOB_SECONDS = 2.5  # of timed steps; NVML needs more than a second
-CHECKPOINT_EVERY = 20
+JOB_STEPS = 40
 KILL_AFTER = 16  # steps
 
 SMALL_MODEL = {"preset": "tiny", "init": "normal", "window": 8, "layers": 1, "width": 16}
@@ -131,18 +131,12 @@ def time_job(bench: Bench, name: str, process: Process, last: int | None = None)
 
 
 def measure_shipped_job(bench: Bench) -> None:
-    """Times the start, the steps and a checkpoint, and leaves a model for measure_commands."""
-    last = 2 * CHECKPOINT_EVERY + 3
-    flags = [f"--set=how.checkpoint.every={CHECKPOINT_EVERY}", f"--set=what.steps={last}"]
+    """Times the start and the steps, and leaves a model for measure_commands."""
     with bench.measure_alone("job"):
-        process = start_default_job(bench, "job", bench.data, *flags)
-        seconds = time_job(bench, "job", process, CHECKPOINT_EVERY - 1)
+        process = start_default_job(bench, "job", bench.data, f"--set=what.steps={JOB_STEPS}")
+        time_job(bench, "job", process, JOB_STEPS - 1)
         bench.results.add_measurement("job-start", process.completed[1] - process.began)
         process.wait_for_success(bench.limit)
-        steps = [step for step in process.list_checkpoints() if step < last]
-        pauses = [find_pause(process.completed, step, seconds) for step in steps]
-        # The first checkpoint also allocates the copy of the state.
-        bench.results.add_measurement("job-pause", pauses[-1], checkpoints=steps, pauses=pauses)
 
 
 def measure_two_workers(bench: Bench) -> None:

@@ -42,7 +42,6 @@ ROWS = [
     Row("the default job's step, with 300,000 items", "items"),
     Row("the default job's step, on two workers", "workers", "one worker", "job"),
     Row("the default job: to the first step", "job-start"),
-    Row("the default job: a checkpoint's pause", "job-pause"),
     Row("the default job: from a kill to the next step", "workers-kill"),
     Row("the ranker's step of `job init`", "ranker", COMPILED, "ranker-peer"),
     Row("the ranker's step of 1,024 requests", "ranker-large", COMPILED, "ranker-large-peer"),
