@@ -52,7 +52,8 @@ def copy_state(optimizer: torch.optim.Optimizer, copies: list[Tensor]) -> None:
 
 
 def main() -> None:
-    os.environ["CUBLAS_WORKSPACE_CONFIG"] = ":4096:8"  # as Ringleader sets it
+    if torch.__version__ < "2.10":  # later versions are deterministic without it, and faster
+        os.environ["CUBLAS_WORKSPACE_CONFIG"] = ":4096:8"
     order = json.loads(sys.argv[1])
     program = runpy.run_path(order["program"])
     batches = read_batches(program["dataset"](order["config"]), order["examples"], order["device"])
