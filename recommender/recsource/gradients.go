@@ -2,6 +2,7 @@ package recsource
 
 import (
 	"context"
+	"runtime"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/recommender/model"
@@ -43,9 +44,10 @@ type supplyKey struct {
 
 func keyOf(l training.Lane) supplyKey { return supplyKey{l.Device.Name(), l.Params} }
 
-// spareReaders are the batches that are read ahead besides one for each lane. A batch of the
-// published model takes a core three times as long as its gradient takes an H200.
-const spareReaders = 5
+// countSpareReaders returns how many batches are read ahead besides one for each lane. A core needs
+// three times as long for a batch of the published model as an H200 needs for its gradient, and ten
+// times as long for a ranker's. Each batch takes memory, which sets the upper limit.
+func countSpareReaders() int { return min(max(runtime.GOMAXPROCS(0)-2, 5), 14) }
 
 // OpenLane implements training.Source.
 func (s *sampled[B, I]) OpenLane(l training.Lane) (training.Gradients, error) {
@@ -61,7 +63,7 @@ func (s *sampled[B, I]) OpenLane(l training.Lane) (training.Gradients, error) {
 	from := s.supplies[keyOf(l)]
 	if from == nil {
 		from = &supply[B, I]{}
-		from.depth = l.Device.Lanes() + spareReaders
+		from.depth = l.Device.Lanes() + countSpareReaders()
 		from.read = func(p *prepared[B, I], t turn) {
 			s.sampler.Batch(&p.batch, t.step, t.shard)
 			p.ledger, p.err = s.sampler.LedgerOf(&p.batch), run.Prepare(&p.input, &p.batch)
