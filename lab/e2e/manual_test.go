@@ -92,7 +92,9 @@ var manualPages = []manualPage{
 	},
 	{
 		path: "docs/guides/trainer/sweeps.md", python: pythontest.NumPy,
-		before: haveCluster + haveJob, want: []string{`sweep tune: 4 jobs`},
+		// The reader waits for a ranking before she takes the winner.
+		before: haveCluster + haveJob + "ringleader job submit job.yaml --key tune --sweep what.optimizer.lr=0.01 --sweep what.seed=1 --wait\n",
+		want:   []string{`sweep tune: 4 jobs, 3 of them new`},
 	},
 	{
 		path: "docs/guides/trainer/projects.md", python: pythontest.NumPy, project: "study",
