@@ -40,11 +40,9 @@ DROPPED = re.compile(
 )
 
 # Build results that the copy starts with. make checks them there as it does in the clone.
-BUILT = (
-    "bin/ringleader",
-    "program/python/ringleader_lane/step/*.so",
-    "worker/device/cuda/kernels/built/**/*",
-)
+BUILT = "bin/ringleader", "program/python/ringleader_lane/step/*.so"
+# Only one suite waits for the kernels, so the others may start while they are being compiled.
+BUILT_FOR = {"test-cuda": ["worker/device/cuda/kernels/built/**/*"]}
 
 DESCRIBE_MACHINE = """id -u; uname -rm; go version; go env CC CXX GOEXPERIMENT GOFLAGS GOWORK
 gcc --version; g++ --version; python3 --version; dpkg-query --show || rpm -qa
@@ -156,10 +154,11 @@ def describe_settings(environment: dict[str, str]) -> str:
     return hash_values(environment, programs)
 
 
-def copy_inputs(inputs: set[str], tree: Path) -> None:
+def copy_inputs(suite: str, inputs: set[str], tree: Path) -> None:
     """Makes tree a repository that has the inputs, and shares the clone's cache and objects."""
     tree.chmod(0o755)  # tests run programs as the user nobody
-    built = [str(path) for pattern in BUILT for path in Path().glob(pattern) if path.is_file()]
+    patterns = *BUILT, *BUILT_FOR.get(suite, ())
+    built = [str(path) for pattern in patterns for path in Path().glob(pattern) if path.is_file()]
     for file in inputs.union(built):
         (tree / file).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy2(file, tree / file, follow_symlinks=False)
@@ -227,7 +226,7 @@ def run_suite(suite: str) -> None:
 
     with tempfile.TemporaryDirectory(prefix="suite-", ignore_cleanup_errors=True) as name:
         tree = Path(name).resolve()
-        copy_inputs(inputs, tree)
+        copy_inputs(suite, inputs, tree)
         key = compute_key(tree)  # the clone may have changed meanwhile
         whole = PASSES / hash_values("whole", suite, settings, hash_files(tree, subject))
         seed, every = derive_seed(), "4" if subject and whole.exists() else "1"
