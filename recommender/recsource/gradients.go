@@ -45,8 +45,8 @@ type supplyKey struct {
 func keyOf(l training.Lane) supplyKey { return supplyKey{l.Device.Name(), l.Params} }
 
 // countSpareReaders returns how many batches are read ahead besides one for each lane. A core needs
-// three times as long for a batch of the published model as an H200 needs for its gradient, and ten
-// times as long for a ranker's. Each batch takes memory, which sets the upper limit.
+// three times as long for a batch of the published model as an H200 needs for its gradient, and a
+// ranker leaves the GPU even less to do. Each batch takes memory, which sets the upper limit.
 func countSpareReaders() int { return min(max(runtime.GOMAXPROCS(0)-2, 5), 14) }
 
 // OpenLane implements training.Source.
