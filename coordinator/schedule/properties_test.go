@@ -39,12 +39,13 @@ const (
 // failedSeeds have each shown a fault of the scheduler, or of a check.
 var failedSeeds = []uint64{
 	246, 5899, 9652, // clusters with workers that refuse a job or are cut off
-	2198, // a gang was asked to end for a guarantee, which another job of the queue then used
-	2705, // a gang that ended for a guarantee named another job as the reason
-	4016, // a job took members only after a doubt and an exclusion had ended in a row
-	5730, // the check did not count the workers of a gang that waited for its probes
-	9004, // a join relied on a proof from before a fault
-	9168, // a job that could never fit kept its queue from its guarantee
+	2198,   // a gang was asked to end for a guarantee, which another job of the queue then used
+	2705,   // a gang that ended for a guarantee named another job as the reason
+	4016,   // a job took members only after a doubt and an exclusion had ended in a row
+	5730,   // the check did not count the workers of a gang that waited for its probes
+	9004,   // a join relied on a proof from before a fault
+	9168,   // a job that could never fit kept its queue from its guarantee
+	788263, // the check did not count the workers that a stalled gang yields
 }
 
 func TestFailedSeeds(t *testing.T) {
@@ -397,10 +398,21 @@ func (m *simulation) countSeated(queue string) (n int) {
 	}
 	for j := range m.s.View().Jobs() {
 		if j.Demand.Queue == queue && !state.Ended(j) {
-			n += max(len(m.last.Plans[j.Id].Joiners), m.countProbing(j)) + m.countSeats(j)
+			n += max(len(m.last.Plans[j.Id].Joiners), m.countProbing(j), m.countYielded(j)) + m.countSeats(j)
 		}
 	}
 	return n
+}
+
+// countYielded returns the workers that a job lacks, if the last decision has ended a stalled gang
+// for it. No plan names these workers.
+func (m *simulation) countYielded(j *logpb.Job) int {
+	for _, c := range m.last.Commands {
+		if c.GetGenerationCreated().GetGeneration().GetYieldsTo() == j.Id {
+			return int(j.Demand.MinWorkers) - m.countSeats(j)
+		}
+	}
+	return 0
 }
 
 func (m *simulation) countSeats(j *logpb.Job) int {
