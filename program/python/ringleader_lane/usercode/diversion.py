@@ -160,8 +160,13 @@ class PathPatches(threading.local):
 
     def divert_method(self, owner: type, name: str, /, **rules: Rule | None) -> None:
         self.divert_paths(owner, name, self=None, **rules)
-        if name in vars(owner):
-            setattr(owner, name, functools.partialmethod(vars(owner)[name]))
+        if patch := vars(owner).get(name):
+
+            @functools.wraps(patch, updated=())
+            def method(*arguments: object, **options: object) -> object:
+                return patch(*arguments, **options)
+
+            setattr(owner, name, method)  # unlike a partialmethod, it can be patched again
 
     def divert_savers(self, rule: Rule) -> None:
         """Patches the functions that save a model in native code, which raises no audit event."""
