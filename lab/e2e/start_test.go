@@ -76,8 +76,8 @@ func TestStartInAUsedStore(t *testing.T) {
 	wantStart(t, 0, "does not record", file, in)
 }
 
-// TestChangedSourceIsNamed: a repeated command keeps its result, and says that its source has
-// changed.
+// TestChangedSourceIsNamed: a complete run is refused if its source has changed, and keeps its
+// result if the source is gone.
 func TestChangedSourceIsNamed(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
@@ -88,11 +88,11 @@ func TestChangedSourceIsNamed(t *testing.T) {
 		noError(t, os.Symlink(old, link))
 		dir, want := runLocal(t, file, flags...)
 		noError(t, errors.Join(os.Remove(link), os.Symlink(replacement, link)))
-		for _, says := range []string{path.Base(r.Checkpoint) + ", but the run", "is gone"} {
-			if got := wantStart(t, 3, says, append(flags, file, "--dir", dir)...); got.StateDigest != want.StateDigest || got.FinalLoss != want.FinalLoss {
-				t.Errorf("%q: %+v; want the result of %+v", flags, got, want)
-			}
-			noError(t, os.RemoveAll(link))
+		again := append(flags, file, "--dir", dir)
+		expectFailure(t, exitcode.Input, path.Base(r.Checkpoint)+", but the run", append([]string{"local"}, again...)...)
+		noError(t, os.Remove(link))
+		if got := wantStart(t, 3, "is gone", again...); got.StateDigest != want.StateDigest || got.FinalLoss != want.FinalLoss {
+			t.Errorf("%q: %+v; want the result of %+v", flags, got, want)
 		}
 	}
 }
