@@ -52,8 +52,7 @@ def copy_state(optimizer: torch.optim.Optimizer, copies: list[Tensor]) -> None:
 
 
 def main() -> None:
-    if torch.__version__ < "2.10":  # later versions are deterministic without it, and faster
-        os.environ["CUBLAS_WORKSPACE_CONFIG"] = ":4096:8"
+    os.environ["CUBLAS_WORKSPACE_CONFIG"] = ":4096:8"  # as Ringleader sets it
     order = json.loads(sys.argv[1])
     program = runpy.run_path(order["program"])
     batches = read_batches(program["dataset"](order["config"]), order["examples"], order["device"])

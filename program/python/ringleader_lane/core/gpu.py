@@ -2,23 +2,11 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from .errors import Refused, advise_gpu_memory
-from .versions import read_minor
-
-
-def drop_workspace_variable(version: str, capability: tuple[int, int]) -> None:
-    """Removes the worker's CUBLAS_WORKSPACE_CONFIG where it only costs time.
-
-    PyTorch before 2.12 compiles a regular expression to parse it in each matrix product. From 2.10
-    on it is deterministic without the variable, and its default on Hopper is the same workspace.
-    """
-    if read_minor(version) in ([2, 10], [2, 11]) and capability[0] == 9:
-        os.unsetenv("CUBLAS_WORKSPACE_CONFIG")
 
 
 def is_gpu_broken() -> bool:

@@ -15,7 +15,7 @@ import torch
 from ..core.corrections import CPU_TENSORS, GPU_DEFAULT, Corrections, needs_correction
 from ..core.errors import Refused, find_function, lacks_memory
 from ..core.functions import Functions, Loss, split_loss
-from ..core.gpu import drop_workspace_variable, is_gpu_broken
+from ..core.gpu import is_gpu_broken
 from ..core.libraries import note_wrapped
 from ..core.messages import Outline
 from ..core.patching import replace_attributes
@@ -167,8 +167,6 @@ class TorchModel:
             )
         if self.device != CPU:
             move_module(self.network, self.device)
-        if self.device.type == "cuda":
-            drop_workspace_variable(torch.__version__, torch.cuda.get_device_capability())
 
     def start_fused_kernels(self) -> None:
         """Follows move_network in a process that trains."""
