@@ -7,7 +7,6 @@ import contextlib
 import itertools
 import math
 import sys
-import zlib
 from collections.abc import Collection
 from types import MethodType
 from typing import Any, cast
@@ -15,8 +14,7 @@ from typing import Any, cast
 import numpy
 import torch
 
-from ...core.fingerprint import checksum, is_small_and_plain
-from ...core.memory import view_memory
+from ...core.fingerprint import checksum
 from ...usercode.clocks import MARKING, PLAIN, READINGS
 from ...usercode.hidden import describe_array
 from .constants import spell_constant
@@ -71,8 +69,6 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> object
         return CLOCK
     if id(value) in known or depth > MAX_DEPTH or is_placeholder(value):
         return id(value)
-    if kind is torch.Tensor and is_small_and_plain(value):  # as the examples in a global list
-        return value.dtype, value.shape, zlib.crc32(view_memory(value.data_ptr(), value.nbytes))
     if issubclass(kind, ARRAYS):
         array = value.detach() if issubclass(kind, torch.Tensor) else value
         is_small = kind in ARRAYS and not getattr(array, "is_meta", False)
