@@ -61,6 +61,7 @@ type story struct {
 	cluster       *daemons // nil before the first submission
 	client        *member
 	jobs, edits   int
+	localRuns     int
 	isOutOfSight  bool // her folder, for the present job
 	hasOtherRate  bool // the present run has met another STORY_RATE than it began with
 }
@@ -201,7 +202,8 @@ func (s *story) mustRunIn(folder string, command ...string) string {
 // verdict is the result of plain Python on a snapshot of her folder.
 type verdict struct {
 	weights  []float32
-	snapshot string // as that run has left it
+	snapshot string          // as that run has left it
+	kept     map[string]bool // the caches that it has not built
 }
 
 func (s *story) judgeFolder() (v verdict) {
@@ -214,6 +216,13 @@ func (s *story) judgeFolder() (v verdict) {
 		s.Fatalf("a job has changed her folder: plain Python computes %s there, and %s in her twin's", own, twins)
 	}
 	noError(s.T, json.Unmarshal([]byte(own), &v.weights))
+	v.kept = map[string]bool{}
+	for _, f := range s.Files {
+		if f.Cache != nil {
+			before, err := os.ReadFile(filepath.Join(s.folder, f.Cache.Name))
+			v.kept[f.Cache.Name] = err == nil && string(before) == readFile(s.T, filepath.Join(v.snapshot, f.Cache.Name))
+		}
+	}
 	return v
 }
 
@@ -270,12 +279,18 @@ func (s *story) mayBeRefused(name string, v verdict, directory string) bool {
 		return differs(&storyFile{Name: name, Place: "beside"}) && s.isOutOfSight
 	}
 	return slices.ContainsFunc(s.Files, func(f *storyFile) bool {
-		if f.Git == "tracked" && (f.Cache == nil || f.Cache.Rule == "time") {
+		if f.Git == "tracked" && (f.Cache == nil || f.Cache.Rule == "time" && !s.mayBeOthers(f.Cache, v)) {
 			return false
 		}
 		isNamed := f.Name == name || f.Reader == "native" && name == "array:data.native"
 		return isNamed && differs(f) || f.Cache != nil && f.Cache.Name == name && differs(f.Cache)
 	})
+}
+
+// mayBeOthers tells whether a machine may have a valid cache with other bytes than hers, although
+// the job has written neither. A local run shares no record of its writes with any other job.
+func (s *story) mayBeOthers(cache *storyFile, v verdict) bool {
+	return cache.HoldsTime && v.kept[cache.Name] && s.localRuns > 0 && s.localRuns+s.jobs > 1
 }
 
 // drawVariables returns those of a later shell or of a worker. She may have changed or lost one.
@@ -290,6 +305,7 @@ func (s *story) drawVariables() []string {
 
 // runLocally stops a run, and resumes it with its stored files after some edits.
 func (s *story) runLocally() {
+	s.localRuns++
 	v, run, directory := s.judgeFolder(), s.TempDir(), pickOne(s, s.folder, s.machines[0])
 	if s.isCalm && directory != s.folder {
 		// A local run and a cluster do not know what the other has written. So a cache that one of
