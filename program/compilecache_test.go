@@ -31,7 +31,7 @@ func compiling(t *testing.T, folder, code, variable string) Options {
 
 // listCompared returns the base names of the files that a submission would compare.
 func listCompared(p *Program, began time.Time) (names []string) {
-	p.CaptureFiles(nil, began, time.Time{})
+	p.CaptureFiles(nil, began)
 	all := slices.Concat(slices.Collect(maps.Keys(p.Copy.Compared)), slices.Collect(maps.Keys(p.Copy.Built)))
 	for _, f := range p.DataFiles {
 		all = append(all, f.Path)

@@ -51,6 +51,14 @@ type Derived struct {
 	Examples string          // see Description.Sampled
 	GPUs     string          // CUDA_VISIBLE_DEVICES as the script wants it; empty: any
 	Note     string          // about the batch of Job, which opening the job repeats; may be empty
+	Read     map[string]bool // see Prelude
+}
+
+// Prelude is what a script has done in its driver. That runs first and builds the script's caches,
+// so the loading sees neither their making nor their sources.
+type Prelude struct {
+	Began time.Time       // zero: the program has not run in a driver
+	Read  map[string]bool // its files; true if the user's own code has named one
 }
 
 // ScriptError says that the user's file has failed by itself, and has printed why.

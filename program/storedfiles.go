@@ -124,8 +124,8 @@ func (o *Options) describeBuild() job.Program {
 }
 
 // CaptureFiles sets Description.Copy for a program that was opened with Options.ListsUsage, and
-// adds warnings to its notes. selected is its project, or nil. See project.Loading for the times.
-func (p *Program) CaptureFiles(selected *project.Project, began, scriptBegan time.Time) {
+// adds warnings to its notes. selected is its project, or nil. See project.Loading for began.
+func (p *Program) CaptureFiles(selected *project.Project, began time.Time) {
 	o, w := &p.options, &p.options.What.Program
 	if p.Copy = o.Copy; o.served != nil && o.served.MovedTo != "" || !filepath.IsAbs(w.File) {
 		return // the program's paths are not those of a copy
@@ -140,12 +140,12 @@ func (p *Program) CaptureFiles(selected *project.Project, began, scriptBegan tim
 	}
 	var warnings []string
 	p.Copy, warnings = project.Capture(project.Loading{
-		Usage: p.usage, Program: *w, Selected: selected, Base: o.Copy, KeepsBase: o.KeepsCopy, Began: began, ScriptBegan: scriptBegan,
+		Usage: p.usage, Program: *w, Selected: selected, Base: o.Copy, KeepsBase: o.KeepsCopy, Began: began, ScriptBegan: o.Prelude.Began,
 		Environment: inherited, HasSecret: o.hasSecret,
 	})
 	p.AddWarnings(warnings...)
 	for _, f := range p.listDataFiles(false) { // a script builds its caches before the loading
-		if !scriptBegan.IsZero() && f.Modified > scriptBegan.UnixNano() {
+		if !o.Prelude.Began.IsZero() && f.Modified > o.Prelude.Began.UnixNano() {
 			p.Made = append(p.Made, checkpoints.WrittenFile{Name: w.NameFile(f.Path), Size: f.Size, Blocks: f.Blocks})
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/runstore"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -23,8 +22,7 @@ type JobOptions struct {
 	Copy *project.Copy
 	// StoresFiles captures the program's files, as Description.Copy.
 	StoresFiles bool
-	// ScriptBegan is when the command started the program as a script; zero: it has not.
-	ScriptBegan time.Time
+	Prelude     program.Prelude
 	// TrainsHere: the job's workers run on this machine.
 	TrainsHere bool
 	// Lender prepares interpreters for the workers of a local run meanwhile. It may be nil.

@@ -52,7 +52,7 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 	}
 	options := j.Opener.programOptions(*spec, data)
 	options.Copy, options.Files = j.Copy, j.files
-	options.Impatient, options.Debug = j.Impatient, j.Debug
+	options.Impatient, options.Debug, options.Prelude = j.Impatient, j.Debug, j.Prelude
 	options.Advise, options.What.Program.DataSample = true, ""
 	options.ListsUsage = j.StoresFiles && w.Program.Archive == ""
 	options.What.Program.Host = w.ProgramHost()
@@ -130,7 +130,7 @@ func (j Opening) pinProgram(ctx context.Context, spec *job.Spec) (_ training.Tra
 		w.Program.Corrections = p.Corrections()
 	}
 	if options.ListsUsage {
-		p.CaptureFiles(selected, began, j.ScriptBegan)
+		p.CaptureFiles(selected, began)
 	}
 	return programModel{p.ModelTensors(), p.Description}, nil
 }

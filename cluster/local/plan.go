@@ -41,8 +41,7 @@ type Options struct {
 	// Copy has the stored files from which OpenJob loads the program; nil: it reads the disk.
 	Copy         *project.Copy
 	NoStoreFiles bool // OpenJob neither uses Copy, nor makes one for the run's store
-	// ScriptBegan is when the caller started the program as a script; zero: it has not.
-	ScriptBegan time.Time
+	Prelude      program.Prelude
 
 	// Lender imports the program's libraries for the workers during OpenJob; nil: each of them does
 	// that later. The caller closes it after the run.

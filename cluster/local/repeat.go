@@ -78,7 +78,7 @@ func (o *Options) OpenJob(ctx context.Context, opener open.Opener, show *progres
 		return err
 	}
 	starter := open.Starter{Opener: opener, JobOptions: open.JobOptions{
-		StoresFiles: !o.NoStoreFiles, ScriptBegan: o.ScriptBegan, Lender: o.Lender, TrainsHere: true,
+		StoresFiles: !o.NoStoreFiles, Prelude: o.Prelude, Lender: o.Lender, TrainsHere: true,
 	}}
 	if starter.StoresFiles {
 		starter.Copy = o.Copy

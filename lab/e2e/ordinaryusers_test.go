@@ -97,7 +97,8 @@ trainer = lightning.Trainer(max_epochs=1, logger=False, enable_checkpointing=Fal
 trainer.fit(Net(), torch.utils.data.DataLoader(torch.ones(8), 2))
 `
 
-// TestScriptInAPodThatBuildsItsCacheAgain: only other content gets an objection.
+// TestScriptInAPodThatBuildsItsCacheAgain: only other data gets an objection. The script reads that
+// data in its driver alone, since the loading finds the cache ready.
 func TestScriptInAPodThatBuildsItsCacheAgain(t *testing.T) {
 	needAllScripts(t)
 	r, pod := newScriptRun(t, pythontest.Torch(t)), t.TempDir()
@@ -110,7 +111,7 @@ func TestScriptInAPodThatBuildsItsCacheAgain(t *testing.T) {
 	}
 	mustRun(t, restart(1, "rows", "--set=how.stop_at=2")...)
 	mustRun(t, restart(2, "rows")...)
-	expectFailure(t, exitcode.Input, "objection file:cache/", restart(3, "other rows")...)
+	expectFailure(t, exitcode.Input, "objection file:data", restart(3, "other rows")...)
 }
 
 // TestResearcherWhoEditsWhileHerJobTrains: the edits come in step 1, and a new worker loads later.

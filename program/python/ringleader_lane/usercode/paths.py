@@ -122,6 +122,19 @@ def list_read() -> list[str]:
     return [path for path in map(os.path.abspath, read) if path not in artifacts]
 
 
+def describe_reads() -> dict[str, bool]:
+    """Returns the files that a script's driver has only read, and whether the user named each."""
+    read = set(list_read()).difference(map(os.path.abspath, written_paths))
+    paths = {spelled: os.path.abspath(spelled) for spelled in seen_paths}
+    return {spelled: path in named_paths for spelled, path in paths.items() if path in read}
+
+
+def add_reads(reads: dict[str, bool]) -> None:
+    """Counts the files of describe_reads as read by this process."""
+    seen_paths.update(dict.fromkeys(reads, True))
+    named_paths.update(os.path.abspath(path) for path, is_named in reads.items() if is_named)
+
+
 def shorten_path(path: str) -> str:
     """Returns a path from the program's folder or the working directory, if it lies in one."""
     folders = os.path.dirname(os.path.abspath(Code.file)), accesses.directory
