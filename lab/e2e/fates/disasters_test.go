@@ -46,7 +46,10 @@ func TestDisasters(t *testing.T) {
 			expected[kind.name] = s.awaitResult(s.submit(kind, nil))
 		}
 	})
-	seeds := []int{140345} // the curves cannot be stored while the best step is
+	seeds := []int{
+		140345, // the curves cannot be stored while the best step is
+		537744, // one member finds later checkpoints, and the other misses its generation's first
+	}
 	for i := range *disasterSequences {
 		seeds = append(seeds, sample.Seed()+i)
 	}
