@@ -20,10 +20,13 @@ def init(config): return {"w": np.zeros(1, np.float32)}
 def gradient(params, batch): return -(batch @ params["w"]).sum(), {"w": -batch.sum(0)}
 `
 
+const scalesGradient = `def gradient(params, batch): return 0.0, {"w": -SCALE * batch.sum(0)}
+`
+
 // cachesWithAHeader makes a cache whose bytes differ between folders, and whose value does not.
 const cachesWithAHeader = `if not os.path.exists("cache.txt"):
     pathlib.Path("cache.txt").write_text(f"made in {os.getcwd()}\n5")
-assert pathlib.Path("cache.txt").read_text().endswith("5")`
+SCALE = int(pathlib.Path("cache.txt").read_text().split()[-1])`
 
 // TestWorkerThatDiffersHarmlessly submits each program from a new folder to a worker in another
 // one. Beside each difference that cannot matter stands a similar one that must get an objection.
@@ -62,11 +65,11 @@ if "RINGLEADER_JOB_ID" not in os.environ:
 os.listdir("extra")`, refusal: "objection file:extra/words.txt"},
 		{name: "an untracked file beside stored ones", before: "echo 5 > a.boost", code: `[p.read_text() for p in pathlib.Path().glob("*.boost")]`, refusal: "objection file:a.boost"},
 		{name: "a log beside stored files", code: `os.listdir(); pathlib.Path(f"{os.getpid()}.log").write_text("loaded")`},
-		{name: "the worker's own cache", code: cachesWithAHeader, between: []string{"true"}},
+		{name: "the worker's own cache", code: cachesWithAHeader, between: []string{"true", "sed -i s/made/built/ cache.txt"}},
 		{name: "an edited cache", before: "rm " + machine + "/cache.txt", code: cachesWithAHeader, between: []string{"printf 5 >> cache.txt"}, refusal: "objection file:cache.txt"},
 	} {
 		s := &study{T: t, root: t.TempDir()}
-		s.write("train.py", "import os, pathlib\n"+c.code+smallProgram)
+		s.write("train.py", "import os, pathlib\nSCALE = 1\n"+c.code+smallProgram+scalesGradient)
 		s.write("job.yaml", fmt.Sprintf("what: {program: {file: train.py}, shards: 1, examples_per_shard: 2, steps: 2}\n"+
 			"how: {python: %s, deadlines: {hang: 1m, assemble: 2m}}", pythontest.NumPy(t)))
 		s.runShell("git init -q && git add .\n" + c.before)
